@@ -16,9 +16,9 @@ const presets = {
   runRequests: { full: 1000, quick: 400, about: 'a quarter of which are the writes beside a download in the scenario forward' },
   adoptMegabytes: { full: 300, quick: 30, about: 'that it adopts' },
   forwardRequests: { full: 20_000, quick: 5000, about: 'in one round of the scenario forward; fewer in some rows' },
-  checkoutRounds: { full: 5, quick: 3, about: 'of each contender in each row of the scenarios checkout and embedded' },
+  checkoutRounds: { full: 5, quick: 3, about: 'of each contender in each row of the scenarios checkout, embedded, lists and misses' },
   checkoutMs: { full: 500, quick: 300, about: 'for which one of them is measured' },
-  warmUpRequests: { full: 4000, quick: 4000, about: 'of each kind, to each application process of these two, and to dynalite; the warm-up of each row is in proportion' },
+  warmUpRequests: { full: 4000, quick: 4000, about: 'of each kind, to each application process of these four, and to dynalite; the warm-up of each row is in proportion' },
   warmUpWrites: { full: 10_000, quick: 10_000, about: 'lone writes after the start of a cluster; the warm-up of each row is in proportion' },
   warmUpReads: { full: 30_000, quick: 30_000, about: 'of each kind, by each caller\'s process, before they are measured' },
   repeats: { full: 3, quick: 3, about: 'of each measurement in replacement, table-bulk, live and collection, and of the kill in run; the median counts' },
@@ -101,7 +101,7 @@ export interface BenchOptions {
 const runsDefault = 5
 
 /** These scenarios have their repetitions within a run. */
-const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'tables', 'queues', 'stores', 'collection', 'existing', 'survey', 'run', 'forward']
+const withRounds = ['compare', 'client', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'lists', 'misses', 'tables', 'queues', 'stores', 'collection', 'existing', 'survey', 'run', 'forward']
 
 const names = Object.keys(presets) as Array<keyof Settings>
 
@@ -120,7 +120,7 @@ export const optionsHelp = `npm run bench -- [OPTIONS]
   --cache-bytes N           a small read cache for this tree's clusters, to measure data that exceed it; draws no chart
   --help
 
-For the scenario compare; the last two also choose the commits of client-sizes, costs, counts, adapters, checkout, embedded, table-bulk and queues. Without --only, each of these runs nothing else:
+For the scenario compare; the last two also choose the commits of client-sizes, costs, counts, adapters, checkout, embedded, lists, misses, table-bulk and queues. Without --only, each of these runs nothing else:
 
   --rows A,B                these rows
   --with A,B                these contenders beside this tree; default etcd,redis,redis-grouped,bare; "--with tree" for none
@@ -147,7 +147,7 @@ export function parseOptions (args: string[]): BenchOptions {
   const scenarios = list('only') ?? (hasLineup ? ['compare'] : [])
   const parts = list('parts')
   const { installed, matching } = values as Pick<Lineup, 'installed' | 'matching'>
-  const takesCommits = ['gets', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'table-bulk', 'queues'].some(name => scenarios.includes(name))
+  const takesCommits = ['gets', 'client-sizes', 'costs', 'counts', 'adapters', 'checkout', 'embedded', 'lists', 'misses', 'table-bulk', 'queues'].some(name => scenarios.includes(name))
   if (hasLineup && !scenarios.includes('compare') && !(rows === null && takesCommits)) throw new UsageError('--rows, --with and --against need the scenario compare in --only')
   return {
     runs: number('runs', quick || withRounds.includes(scenarios.join()) ? 1 : runsDefault),

@@ -13,8 +13,7 @@ const settings = `
 listen_addresses = '${host}'
 unix_socket_directories = ''
 max_connections = 150
-# All data is cached, and all statements are short.
-shared_buffers = 1GB
+# All data are in memory, and all statements are short.
 random_page_cost = 1.1
 jit = off
 # No checkpoint falls into the rounds of others.
@@ -24,8 +23,8 @@ checkpoint_timeout = 1h
 synchronous_standby_names = 'FIRST 2 (*)'
 `
 
-/** Resolves with what `use` makes of the primary's port. The user and the database are `postgres`. */
-export async function withPostgres<T> (folder: string, use: (port: number) => Promise<T>): Promise<T> {
+/** Resolves with what `use` makes of the primary's port. The user and the database are `postgres`. By default, its buffers hold all data. */
+export async function withPostgres<T> (folder: string, use: (port: number) => Promise<T>, bufferBytes = 2 ** 30): Promise<T> {
   const cwd = join(folder, 'postgres')
   // PostgreSQL refuses to run as root.
   const isRoot = process.getuid?.() === 0
@@ -41,7 +40,7 @@ export async function withPostgres<T> (folder: string, use: (port: number) => Pr
       const data = join(cwd, `node-${i}`)
       if (i === 0) {
         await run('initdb', '-D', data, '-A', 'trust', '-U', 'postgres', '-E', 'UTF8', '--locale=C', '--no-sync')
-        await appendFile(join(data, 'postgresql.conf'), settings)
+        await appendFile(join(data, 'postgresql.conf'), `${settings}shared_buffers = ${bufferBytes}B\n`)
       } else {
         await run('pg_basebackup', '-D', data, '-h', host, '-p', String(ports[0]), '-U', 'postgres', '-R', '-c', 'fast', '--no-sync')
       }

@@ -24,9 +24,11 @@ import { gets } from './scenarios/gets.ts'
 import { growth } from './scenarios/growth.ts'
 import { large } from './scenarios/large.ts'
 import { limits } from './scenarios/limits.ts'
+import { lists } from './scenarios/lists.ts'
 import { live } from './scenarios/live.ts'
 import { machine } from './scenarios/machine.ts'
 import { memory } from './scenarios/memory.ts'
+import { misses } from './scenarios/misses.ts'
 import { queues } from './scenarios/queues.ts'
 import { reads } from './scenarios/reads.ts'
 import { replacement } from './scenarios/replacement.ts'
@@ -44,4 +46,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, gets, stores, storeMemory, views, failover, active, existing, survey, run, forward, slowMember, timeouts, catchUp, replacement, memory, growth, large, fairness, transactions, costs, counts, adapters, checkout, embedded, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, gets, stores, storeMemory, views, failover, active, existing, survey, run, forward, slowMember, timeouts, catchUp, replacement, memory, growth, large, fairness, transactions, costs, counts, adapters, checkout, embedded, lists, misses, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]

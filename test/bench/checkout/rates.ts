@@ -1,4 +1,4 @@
-/** Warms up the shops of the scenarios `checkout` and `embedded`, and measures their rates in alternating rounds. */
+/** Warms up the shops of the scenarios `checkout`, `embedded`, `lists` and `misses`, and measures their rates in alternating rounds. */
 import { Child } from '../child.ts'
 import { cpuMs, hasCpuTimes, untilQuiet } from '../compare/cpu.ts'
 import { orderOf } from '../compare/rounds.ts'
@@ -10,7 +10,7 @@ import type { Style } from '../processes/shop.ts'
 import { median, medianRatio, spreadOf } from '../report/statistics.ts'
 import type { Bench, Column, Row } from '../scenario.ts'
 import type { RateRow } from './rows.ts'
-import { checkoutRowName, styles } from './rows.ts'
+import { checkoutRowName, stylesOf } from './rows.ts'
 import type { System } from './systems.ts'
 import { areAllLive, isOurs, pidsOf } from './systems.ts'
 
@@ -44,6 +44,14 @@ export const peerColumns: readonly Column[] = [
 
 export const demotedColumn: Column = { key: 'demotedRounds', title: 'INVALID rounds: a member was demoted', digits: 0 }
 
+/** The columns of the scenarios whose HTTP servers each hold a member. */
+export const webColumns: readonly Column[] = [
+  { key: 'perSecond', title: 'requests/s', digits: 0 },
+  ...peerColumns,
+  { key: 'gain', title: 'this tree / that commit', digits: 2 },
+  demotedColumn
+]
+
 /** This tree is the first of the systems. */
 export async function measureRates (bench: Bench, rateRows: readonly RateRow[], systems: System[]): Promise<Row[]> {
   const callers = await Child.start<RequestMethods>('shop-requests', {})
@@ -59,10 +67,10 @@ export async function measureRates (bench: Bench, rateRows: readonly RateRow[], 
 
 /** V8 optimises each process by itself, after a number of calls. So each process of each system answers the same number of requests. */
 async function warmUp ({ settings, note }: Bench, rows: readonly RateRow[], systems: System[], callers: Callers): Promise<void> {
-  const count = Math.ceil(settings.warmUpRequests / styles.length)
   const isHttp = rows.some(row => row.isHttp)
-  for (const request of new Set(rows.map(row => row.request))) {
-    note(`warming up the ${request}`)
+  for (const [request, styles] of new Map(rows.map(row => [row.warmUp ?? row.request, stylesOf(row)]))) {
+    const count = Math.ceil(settings.warmUpRequests / styles.length)
+    note(`warming up: ${request}`)
     for (const system of systems) {
       const each = Math.ceil(warmUpCallers / system.clients.length)
       for (const style of styles) {
@@ -75,7 +83,7 @@ async function warmUp ({ settings, note }: Bench, rows: readonly RateRow[], syst
 
 async function measureRow ({ settings, note }: Bench, row: RateRow, systems: System[], callers: Callers): Promise<Row[]> {
   note(row.title)
-  const contenders = systems.flatMap(system => styles.flatMap(style =>
+  const contenders = systems.flatMap(system => stylesOf(row).flatMap(style =>
     (isOurs(system) ? [row.processes] : row.poolSizes).map((connections): Contender => ({ system, style, connections, rates: [], cpuUs: [], demotedRounds: 0 }))))
   const driveOf = ({ system, style, connections }: Contender): Drive => ({
     system,
@@ -92,6 +100,7 @@ async function measureRow ({ settings, note }: Bench, row: RateRow, systems: Sys
   await untilQuiet(systems.flatMap(pidsOf))
   for (let round = 0; round < settings.checkoutRounds; round++) {
     for (const contender of orderOf(contenders, round)) {
+      if (row.isVacuumed === true && !isOurs(contender.system)) await contender.system.clients[0]!.call('vacuumCatalog')
       const usedMs = (): number => hasCpuTimes ? sum(pidsOf(contender.system).map(cpuMs)) : 0
       const before = usedMs()
       const { calls, perSecond } = await drive(driveOf(contender), 'rate', settings.checkoutMs)

@@ -1,4 +1,5 @@
-/** The rows of the scenarios `checkout` and `embedded`, and the targets of the first. */
+/** The rows of the scenarios `checkout`, `embedded`, `lists` and `misses`, and their targets. */
+import type { ListKind } from '../processes/shop-lists.ts'
 import type { ShopLoad } from '../processes/shop-load.ts'
 import type { Style } from '../processes/shop.ts'
 
@@ -14,6 +15,12 @@ export interface RateRow extends Load {
   /** Its name for `--parts`. */
   part: string
   request: ShopLoad['request']
+  /** The request that warms up the row's code, if it is not the row's own. */
+  warmUp?: ShopLoad['request']
+  /** Whether all calls of a request are concurrent, and PostgreSQL's statements pipelined. Otherwise both styles are measured. */
+  isPipelinedOnly?: boolean
+  /** Whether PostgreSQL's catalog is vacuumed before each round, so that a count reads only the index. */
+  isVacuumed?: boolean
   /** The application processes among which the callers are divided. */
   processes: number
   isHttp: boolean
@@ -25,6 +32,10 @@ export interface RateRow extends Load {
   pipelinedAtLeast?: number
   /** The least share of the rate that PostgreSQL has with one statement after the other. */
   atLeast?: Record<Style, number>
+}
+
+export function stylesOf ({ isPipelinedOnly = false }: RateRow): readonly Style[] {
+  return isPipelinedOnly ? ['concurrent'] : styles
 }
 
 /** The lone caller comes last: by then V8 has optimised what it runs. */
@@ -64,6 +75,32 @@ export const embeddedRows: readonly RateRow[] = [
   ...embeddedRequests.map(([part, request]) => embeddedRow(part, request, oneCaller)),
   { ...embeddedRow('grown', 'checkout'), title: 'checkout after 70,000, 33 callers', requestsBefore: 70_000, pipelinedAtLeast: 1 }
 ]
+
+const listTargets: ReadonlyArray<[part: string, kind: ListKind, pipelinedAtLeast: number]> = [
+  ['first', 'a first page', 2],
+  ['cursor', 'one of six pages', 2],
+  ['bound', 'from a random price', 2],
+  ['order', 'cheapest or dearest first', 2],
+  ['filter', 'with a filter', 2.5],
+  ['count', 'a count', 2.5]
+]
+
+function pipelinedRow (part: string, request: RateRow['request'], warmUp: RateRow['request']): RateRow {
+  return { ...embeddedRow(part, request), part, title: request, warmUp, isPipelinedOnly: true }
+}
+
+/** The last row changes prices while the cache is full of lists. */
+export const listRows: readonly RateRow[] = [
+  ...listTargets.map(([part, kind, pipelinedAtLeast]) => ({ ...pipelinedRow(`list-${part}`, kind, 'any list'), pipelinedAtLeast })),
+  ...listTargets.map(([part, kind]) => ({ ...pipelinedRow(`written-${part}`, `${kind}, with writes`, 'any list'), pipelinedAtLeast: 1.3 })),
+  pipelinedRow('price', 'a change of a price', 'any list')
+].map(row => ({ ...row, isVacuumed: true }))
+
+/** Each row first fills the caches with its own reads. */
+export const missRows: readonly RateRow[] = (['uniform', 'Zipfian'] as const).flatMap(popularity => [
+  pipelinedRow(`${popularity.toLowerCase()}-read`, `${popularity} pages`, 'uniform pages, with writes'),
+  pipelinedRow(`${popularity.toLowerCase()}-written`, `${popularity} pages, with writes`, 'uniform pages, with writes')
+]).map(row => ({ ...row, requestsBefore: 6000 }))
 
 /** `atMost` bounds the rate on plain tables without a schema, divided by that on strict ones. */
 export const strictRow = { title: '32 callers, strict tables', callers: 32, isHot: false, atMost: 1.1 }

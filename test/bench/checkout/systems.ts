@@ -1,4 +1,4 @@
-/** Starts, fills, verifies and ends the systems of the scenarios `checkout` and `embedded`. */
+/** Starts, fills, verifies and ends the systems of the scenarios `checkout`, `embedded`, `lists` and `misses`. */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -7,16 +7,16 @@ import { buildCommit, resolveCommit } from '../build.ts'
 import { Child } from '../child.ts'
 import { Cluster } from '../cluster.ts'
 import { whyMissing } from '../installed.ts'
-import { sum } from '../measure-load.ts'
 import { cacheOptionsOf, UsageError } from '../options.ts'
 import { installPackage, pgPackage } from '../peer-packages.ts'
 import { withPostgres } from '../postgres-cluster.ts'
 import type { MemberConfig } from '../processes/level-shop.ts'
 import { addOnOf } from '../processes/remote.ts'
 import type { ShopConfig, ShopMethods } from '../processes/shop-client.ts'
-import { reviewTables } from '../processes/shop-pages.ts'
 import type { Bench } from '../scenario.ts'
-import { manyProductsRow, webServers } from './rows.ts'
+import type { CacheSizes, ShopData } from './data.ts'
+import { readersOf } from './data.ts'
+import { webServers } from './rows.ts'
 
 export interface Servers {
   readonly config: ShopConfig
@@ -51,25 +51,27 @@ export async function withSystems<T> (bench: Bench, processes: number, use: (sys
 }
 
 /** HTTP servers that each hold a member: those of this tree, and those of each commit. The last system is on PostgreSQL, if it is installed. */
-export async function withWebServers<T> (bench: Bench, use: (systems: System[]) => Promise<T>): Promise<T> {
-  const [withPeer] = await postgresServers(bench)
+export async function withWebServers<T> (bench: Bench, data: ShopData, use: (systems: System[]) => Promise<T>): Promise<T> {
+  const [withPeer] = await postgresServers(bench, data.caches?.sharedBuffers)
   const builds = [{}, ...await buildsOf(bench)]
   const startRest = async (started: System[]): Promise<T> => {
     const build: Build | undefined = builds[started.length]
-    if (build !== undefined) return await withPages(bench, build, await membersOf(bench, build), system => startRest([...started, system]))
-    return await (withPeer?.(({ config }) => withPages(bench, {}, Array(webServers).fill(config), peer => use([...started, peer]))) ?? use(started))
+    if (build !== undefined) return await withData(data, build, await membersOf(bench, build, data.caches), system => startRest([...started, system]))
+    return await (withPeer?.(({ config }) => withData(data, {}, Array(webServers).fill(config), peer => use([...started, peer]))) ?? use(started))
   }
   return await startRest([])
 }
 
-async function membersOf (bench: Bench, { library }: Build): Promise<MemberConfig[]> {
+async function membersOf (bench: Bench, { library }: Build, caches: CacheSizes | undefined): Promise<MemberConfig[]> {
+  const cacheOptions = caches === undefined ? cacheOptionsOf(bench.lineup, library) : { cacheBytes: caches.readCache }
   const peers = (await freePorts(webServers)).map(port => ({ host: '127.0.0.1', port }))
   return peers.map(({ host, port }) => ({
     system: 'member',
     location: join(bench.folder, `member-${port}`),
     port,
     library,
-    replicator: { host, port, peers: peers.filter(peer => peer.port !== port), secret, minConsensus: 1, coordinator: 'fixed', ...cacheOptionsOf(bench.lineup, library) }
+    blockCacheBytes: caches?.blockCache,
+    replicator: { host, port, peers: peers.filter(peer => peer.port !== port), secret, minConsensus: 1, coordinator: 'fixed', ...cacheOptions }
   }))
 }
 
@@ -103,14 +105,14 @@ async function buildsOf (bench: Bench): Promise<Build[]> {
 }
 
 /** Empty if PostgreSQL is not installed. */
-async function postgresServers (bench: Bench): Promise<WithServers[]> {
+async function postgresServers (bench: Bench, bufferBytes?: number): Promise<WithServers[]> {
   const why = await whyMissing('postgres')
   if (why !== null) {
     bench.note(`left out: ${why}`)
     return []
   }
   const installed = installPackage(pgPackage, bench.note)
-  return [use => withPostgres(bench.folder, port => use({ config: { system: 'pg', port, installed } }))]
+  return [use => withPostgres(bench.folder, port => use({ config: { system: 'pg', port, installed } }), bufferBytes)]
 }
 
 function levelServers (bench: Bench, { commit, ...build }: Build): WithServers {
@@ -138,21 +140,11 @@ async function withShop<T> (servers: Omit<Servers, 'config'>, configs: Array<Sys
   }
 }
 
-function withPages<T> ({ parts }: Bench, build: Build, configs: Array<System['config']>, use: (system: System) => Promise<T>): Promise<T> {
-  const hasManyReviews = parts.includes(manyProductsRow.part)
+function withData<T> (data: ShopData, build: Build, configs: Array<System['config']>, use: (system: System) => Promise<T>): Promise<T> {
   return withShop(build, configs, async system => {
-    await system.clients[0]!.call('fillPages')
-    if (hasManyReviews) await system.clients[0]!.call('fillManyReviews')
+    await data.fill(system)
     const result = await use(system)
-    for (const table of reviewTables.filter(table => hasManyReviews || table !== 'many_reviews')) {
-      const added = sum(await Promise.all(system.clients.map(client => client.call('reviewsAdded', table))))
-      for (const reader of readersOf(system)) await reader.call('verifyReviews', table, added)
-    }
+    await data.verify(system)
     return result
   })
-}
-
-/** Each member reads its own replica, while all clients read the same one. */
-function readersOf ({ config, clients }: System): System['clients'] {
-  return config.system === 'member' ? clients : clients.slice(0, 1)
 }

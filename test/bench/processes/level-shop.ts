@@ -4,6 +4,7 @@ import type { Replicator, ReplicatorOptions } from '../../../index.ts'
 import type * as Client from '../../../lib/add-ons/client/index.ts'
 import type * as Queue from '../../../lib/add-ons/queue/index.ts'
 import type * as Table from '../../../lib/add-ons/table/index.ts'
+import { catalogOptions, levelCatalog } from './level-catalog.ts'
 import { addOnOf, clientSecret } from './remote.ts'
 import type { Page, ReviewTable, Session } from './shop-pages.ts'
 import { reviewsPerPage } from './shop-pages.ts'
@@ -19,11 +20,12 @@ export interface MemberConfig {
   replicator: ReplicatorOptions
   /** The URL of another build's index.js. */
   library: string | undefined
+  /** By default, LevelDB's block cache holds all data, as the buffers of PostgreSQL do. */
+  blockCacheBytes: number | undefined
 }
 
 const rowsPerFill = 250
-/** LevelDB's block cache holds all data, as the buffers of PostgreSQL do. */
-const cacheSize = 256 * 1024 * 1024
+const roomyCacheBytes = 256 * 1024 * 1024
 
 const schemas = {
   customers: z.object({ id: z.int(), text: z.string() }),
@@ -40,10 +42,10 @@ export async function connectClient (port: number, library: string | undefined):
 }
 
 /** Resolves when the member is ready, for which the others must be starting too. */
-export async function startMember ({ location, port, replicator, library }: MemberConfig): Promise<Replicator<any>> {
+export async function startMember ({ location, port, replicator, library, blockCacheBytes }: MemberConfig): Promise<Replicator<any>> {
   // Loaded here, so that the process of a client has neither.
   const [{ ClassicLevel }, { Replicator }] = await Promise.all([import('classic-level'), library === undefined ? import('../../../index.ts') : import(library)])
-  const member = Replicator(new ClassicLevel(location, { cacheSize }), replicator)
+  const member = Replicator(new ClassicLevel(location, { cacheSize: blockCacheBytes ?? roomyCacheBytes }), replicator)
   await member.listen({ host: '127.0.0.1', port })
   await member.ready()
   return member
@@ -74,7 +76,9 @@ export async function levelShop (db: ShopOwner, library?: string): Promise<Shop>
     many_reviews: { reviews: manyReviews, index: 'byProduct' }
   }
   for (const each of [...Object.values(plain), ...Object.values(strict ?? {}), sessions, reviews, keyedReviews]) await each.ready()
+  const customerOf = async (session: string): Promise<unknown> => await customers.get((await sessions.get(session) as Session).customer)
   return {
+    catalog: levelCatalog(table(db, 'offers', catalogOptions), customerOf),
     async fill (customerRows, productRows) {
       await insertAll(customerRows, row => customers.insert(row))
       await insertAll(productRows, row => products.insert(row))
@@ -106,7 +110,7 @@ export async function levelShop (db: ShopOwner, library?: string): Promise<Shop>
       const { reviews, index } = reviewsIn[visit.table]
       if (visit.review !== undefined) await reviews.insert(visit.review)
       const [customer, product, newest] = await runCalls(style, [
-        async () => await customers.get((await sessions.get(visit.session) as Session).customer),
+        () => customerOf(visit.session),
         () => products.get(visit.product),
         async () => (await reviews.find(index, { eq: [visit.product], reverse: true, limit: reviewsPerPage })).rows
       ])

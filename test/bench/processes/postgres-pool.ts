@@ -2,7 +2,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 
 /** A statement with a name is prepared once on each connection. */
-export type Query = (statement: string | { name: string, text: string }, values?: unknown[]) => Promise<{ rows: any[], rowCount: number }>
+export type Query = (statement: string | { name: string, text: string, values?: unknown[] }, values?: unknown[]) => Promise<{ rows: any[], rowCount: number }>
 
 /** As much of a pool of the package `pg` as the bench uses. */
 export interface PostgresPool {

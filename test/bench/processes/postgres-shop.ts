@@ -1,4 +1,5 @@
 /** The shop in PostgreSQL, with prepared statements, at its default isolation level. */
+import { postgresCatalog } from './postgres-catalog.ts'
 import type { PostgresPool } from './postgres-pool.ts'
 import { postgresPool } from './postgres-pool.ts'
 import type { Page, ReviewTable } from './shop-pages.ts'
@@ -29,7 +30,13 @@ create table keyed_reviews (like reviews, primary key (product, "createdAt", id)
 const newestReviews = (table: ReviewTable): string => `select * from ${table} where product = $1 order by "createdAt" desc limit ${reviewsPerPage}`
 const customerOfSession = 'select customers.* from sessions join customers on customers.id = customer where sessions.id = $1'
 
-export function postgresShop (port: number, installed: string): Shop {
+export interface PostgresShop extends Shop {
+  vacuumCatalog (): Promise<unknown>
+  /** The size of all tables, with their indexes. */
+  dataBytes (): Promise<number>
+}
+
+export function postgresShop (port: number, installed: string): PostgresShop {
   const pools: Record<number, PostgresPool> = {}
   const poolOf = (size: number): PostgresPool => (pools[size] ??= postgresPool(port, installed, size))
   const rowsOf = async (text: string, values?: unknown[]): Promise<any[]> => (await poolOf(1).query(text, values)).rows
@@ -40,6 +47,9 @@ export function postgresShop (port: number, installed: string): Shop {
     await rowsOf('vacuum analyze')
   }
   return {
+    catalog: postgresCatalog({ poolOf, insertAll, customerOf: session => ({ name: 'visitor', text: customerOfSession, values: [session] }) }),
+    vacuumCatalog: () => rowsOf('vacuum offers'),
+    dataBytes: async () => (await rowsOf('select sum(pg_total_relation_size(relid))::float8 from pg_stat_user_tables'))[0].sum,
     async fill (customers, products) {
       await rowsOf(schema)
       await insertAll({ customers, products })

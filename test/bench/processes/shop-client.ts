@@ -1,18 +1,21 @@
-/** An application process of the scenarios `checkout` and `embedded`. Its callers are loops of its own, or HTTP requests. */
+/** An application process of the scenarios `checkout`, `embedded`, `lists` and `misses`. Its callers are loops of its own, or HTTP requests. */
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import type { ClassicLevel } from 'classic-level'
 import type { Replicator } from '../../../index.ts'
 import type { MemberConfig } from './level-shop.ts'
 import { connectClient, levelShop, startMember } from './level-shop.ts'
+import type { PostgresShop } from './postgres-shop.ts'
 import { postgresShop } from './postgres-shop.ts'
 import type { Rate } from './remote.ts'
 import { measureRate } from './remote.ts'
 import { serve } from './serve.ts'
+import { randomOffers, verifyCatalog, verifyList } from './shop-lists.ts'
 import type { ShopLoad, ShopRequest } from './shop-load.ts'
 import { randomRequest, runCount } from './shop-load.ts'
 import type { ReviewTable } from './shop-pages.ts'
-import { fillManyReviews, fillPages, initialReviews, manyReviews, verifyPage } from './shop-pages.ts'
+import { fillManyReviews, fillPages, initialReviews, manyReviews, randomSessions, verifyPage } from './shop-pages.ts'
 import type { Shop } from './shop.ts'
 import { fillShop, orderFor, verifyShop } from './shop.ts'
 
@@ -40,6 +43,15 @@ async function answer (request: ShopRequest): Promise<string> {
     await shop.checkout(order, request.options)
     return order.id
   }
+  if ('change' in request) {
+    await shop.catalog.changePrice(request.change, request.options)
+    return ''
+  }
+  if ('listing' in request) {
+    const list = await shop.catalog.list(request.listing, request.options)
+    verifyList(list, request.listing)
+    return JSON.stringify(list)
+  }
   const page = await shop.page(request.visit, request.options)
   if (request.visit.review !== undefined) reviewsAdded[request.visit.table]++
   verifyPage(page, request.visit)
@@ -65,12 +77,27 @@ const methods = {
   fill: (): Promise<void> => fillShop(shop),
   fillPages: (): Promise<void> => fillPages(shop),
   fillManyReviews: (): Promise<void> => fillManyReviews(shop),
+  fillSessions: (): Promise<void> => shop.fillPages(randomSessions(), []),
+  fillCatalog: (): Promise<void> => shop.catalog.fill(randomOffers()),
+  loadCursors: (): Promise<void> => shop.catalog.loadCursors(),
+  verifyCatalog: (): Promise<void> => verifyCatalog(shop.catalog),
+  vacuumCatalog: async (): Promise<void> => { await (shop as PostgresShop).vacuumCatalog() },
+  /** LevelDB flushes its memtable before any compaction, even that of a range without keys. */
+  flushMemtable: (): Promise<void> => (member!.db as ClassicLevel).compactRange(' ', ' '),
   httpPort: (): number => (server.address() as AddressInfo).port,
   rate: (load: ShopLoad, ms: number): Promise<Rate> => measureRate(() => answer(randomRequest(load)), load.callers, ms),
   run: (load: ShopLoad, count: number): Promise<Rate> => runCount(() => answer(randomRequest(load)), load.callers, count),
   reviewsAdded: (table: ReviewTable): number => reviewsAdded[table],
   /** Undefined unless this process holds a member. */
   liveMembers: (): number | undefined => member?.stats().live.length,
+
+  /** On a member, the length of all keys and values. */
+  async dataBytes (): Promise<number> {
+    if (member === undefined) return await (shop as PostgresShop).dataBytes()
+    let bytes = 0
+    for await (const [key, value] of (member.db as ClassicLevel).iterator()) bytes += key.length + value.length
+    return bytes
+  },
 
   async verify (checkouts: number): Promise<void> {
     verifyShop(await shop.contents(), checkouts)

@@ -51,23 +51,32 @@ export const manyReviews = 160_000
 const manyProducts = manyReviews / reviewsPerPage
 const popularProduct = zipf(manyProducts)
 
-const sessionOf = (customer: number): string => `session-${customer}`
+export const sessionOf = (customer: number): string => `session-${customer}`
 
 function reviewOf (product: number, customer: number, createdAt: number): Review {
   return { id: randomUUID(), product, customer, createdAt, text: valueOf(textBytes) }
 }
 
-export function randomVisit (table: ReviewTable, mayWrite = true): Visit {
+function randomProduct (table: ReviewTable, isUniform: boolean): number {
+  if (table !== 'many_reviews') return randomInt(reviewedProducts)
+  return isUniform ? randomInt(manyProducts) : popularProduct(Math.random())
+}
+
+/** The products of `many_reviews` have a Zipfian popularity, unless `isUniform` is set. */
+export function randomVisit (table: ReviewTable, mayWrite = true, isUniform = false): Visit {
   const customer = randomInt(customerCount)
-  const product = table === 'many_reviews' ? popularProduct(Math.random()) : randomInt(reviewedProducts)
+  const product = randomProduct(table, isUniform)
   const visit = { table, session: sessionOf(customer), product }
   return mayWrite && randomInt(visitsPerReview) === 0 ? { ...visit, review: reviewOf(product, customer, Date.now()) } : visit
 }
 
+export function randomSessions (): Session[] {
+  return Array.from({ length: customerCount }, (_, customer) => ({ id: sessionOf(customer), customer, text: valueOf(textBytes) }))
+}
+
 export function fillPages (shop: Shop): Promise<void> {
-  const sessions = Array.from({ length: customerCount }, (_, customer) => ({ id: sessionOf(customer), customer, text: valueOf(textBytes) }))
   const reviews = Array.from({ length: initialReviews }, (_, i) => reviewOf(i % reviewedProducts, i % customerCount, i))
-  return shop.fillPages(sessions, reviews)
+  return shop.fillPages(randomSessions(), reviews)
 }
 
 export function fillManyReviews (shop: Shop): Promise<void> {

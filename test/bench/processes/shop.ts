@@ -1,6 +1,7 @@
 /** The shop of the scenarios `checkout` and `embedded`: what is the same for quorum-level and PostgreSQL. */
 import { randomInt, randomUUID } from 'node:crypto'
 import { valueOf } from './entries.ts'
+import type { Catalog } from './shop-lists.ts'
 import type { Page, Review, ReviewTable, Session, Visit } from './shop-pages.ts'
 
 export interface Customer {
@@ -47,6 +48,7 @@ export interface ShopContents {
 }
 
 export interface Shop {
+  readonly catalog: Catalog
   fill (customers: Customer[], products: Product[]): Promise<void>
   /** One transaction: reads the customer, takes each item from the stock, inserts the order, and adds a job. */
   checkout (order: Order, options: ShopOptions): Promise<void>

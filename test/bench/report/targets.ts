@@ -2,7 +2,7 @@
  * What quorum-level is meant to reach in the scenarios beside the comparison, whose targets are in comparison.ts. Speeds are ratios
  * within one scenario. Only memory, and pauses that follow from timeouts, are absolute.
  */
-import { checkoutRowName, embeddedRows, rateRows, strictRow, styles, tripRows } from '../checkout/rows.ts'
+import { checkoutRowName, embeddedRows, listRows, rateRows, strictRow, styles, tripRows } from '../checkout/rows.ts'
 import { queueRatios } from '../scenarios/queues.ts'
 import { forwardDownloads, forwardMachines, forwardRequests } from '../scenarios/forward.ts'
 import { slowCases } from '../scenarios/slow-member.ts'
@@ -165,9 +165,10 @@ const supervising: Target[] = [
   { name: 'adopt, CPU time for each GB', unit: 's', digits: 1, atMost: 15, compute: (find) => find('run', 'adopt', 'cpuPerGigabyte') }
 ]
 
-const embedding: Target[] = embeddedRows.flatMap(({ title, pipelinedAtLeast: atLeast }) => atLeast === undefined
-  ? []
-  : ratio(`embedded, ${title} / pipelined PostgreSQL`, (find) => find('embedded', checkoutRowName(title, 'concurrent'), 'pipelinedRatio'), { atLeast }))
+const embedding: Target[] = Object.entries({ embedded: embeddedRows, lists: listRows }).flatMap(([scenario, rows]) =>
+  rows.flatMap(({ title, pipelinedAtLeast: atLeast }) => atLeast === undefined
+    ? []
+    : ratio(`${scenario}, ${title} / pipelined PostgreSQL`, (find) => find(scenario, checkoutRowName(title, 'concurrent'), 'pipelinedRatio'), { atLeast })))
 
 const forwarding: Target[] = [
   ...forwardRequests.flatMap(({ name, atMost }) => atMost === undefined

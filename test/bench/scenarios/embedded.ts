@@ -1,7 +1,9 @@
-import { demotedColumn, measureRates, peerColumns } from '../checkout/rates.ts'
-import { embeddedRows } from '../checkout/rows.ts'
+import { reviewData } from '../checkout/data.ts'
+import { measureRates, webColumns } from '../checkout/rates.ts'
+import { embeddedRows, manyProductsRow } from '../checkout/rows.ts'
 import { withWebServers } from '../checkout/systems.ts'
 import { pgPackage } from '../peer-packages.ts'
+import { reviewTables } from '../processes/shop-pages.ts'
 import type { Scenario } from '../scenario.ts'
 
 export const embedded: Scenario = {
@@ -16,10 +18,13 @@ export const embedded: Scenario = {
     'Rates are medians of alternating rounds, and ratios are medians of those of each round. ' +
     'Each page is verified, and so are the stock, orders, jobs and reviews on each member.',
   parts: embeddedRows.map(({ part }) => part),
-  columns: [{ key: 'perSecond', title: 'requests/s', digits: 0 }, ...peerColumns, { key: 'gain', title: 'this tree / that commit', digits: 2 }, demotedColumn],
-  measure: bench => withWebServers(bench, async systems => {
-    const rows = await measureRates(bench, embeddedRows.filter(({ part }) => bench.parts.includes(part)), systems)
-    bench.note('verifying')
-    return rows
-  })
+  columns: webColumns,
+  measure (bench) {
+    const tables = reviewTables.filter(table => table !== 'many_reviews' || bench.parts.includes(manyProductsRow.part))
+    return withWebServers(bench, reviewData(tables), async systems => {
+      const rows = await measureRates(bench, embeddedRows.filter(({ part }) => bench.parts.includes(part)), systems)
+      bench.note('verifying')
+      return rows
+    })
+  }
 }

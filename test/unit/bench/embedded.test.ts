@@ -4,6 +4,8 @@ import type { AddressInfo } from 'node:net'
 import { setImmediate as turn } from 'node:timers/promises'
 import test from 'tape'
 import { httpConnection } from '../../bench/processes/http-connection.ts'
+import { expectedList, offersPerPage, randomOffers, verifyList } from '../../bench/processes/shop-lists.ts'
+import type { ListQuery, Offer } from '../../bench/processes/shop-lists.ts'
 import { reviewsPerPage, verifyPage } from '../../bench/processes/shop-pages.ts'
 import { textBytes } from '../../bench/processes/shop.ts'
 
@@ -23,6 +25,24 @@ test('the verification of a page finds what is wrong or missing', { timeout }, a
   t.throws(() => verifyPage(withLast({ createdAt: 100 }), visit), /out of order/)
   t.throws(() => verifyPage(withLast({ text: '' }), visit), /incomplete text/)
   t.throws(() => verifyPage(right, { ...visit, review: { ...visit.review, id: 'new' } }), /lacks the new review/)
+})
+
+test('the verification of a list finds what is wrong or missing', { timeout }, async (t) => {
+  const offers = randomOffers()
+  const pageOf = (query: Omit<ListQuery, 'category'>): Offer[] => expectedList(offers, { category: 7, ...query }) as Offer[]
+  const verifying = (found: Offer[] | number, query: Partial<ListQuery> = {}, customer = 1) => () =>
+    verifyList({ customer: { id: customer, text: '' }, found }, { session: 'session-1', query: { category: 7, ...query } })
+  for (const query of [{}, { page: 5 }, { priceMin: 500 }, { reverse: true }, { inStock: true }]) t.doesNotThrow(verifying(pageOf(query), query))
+  t.doesNotThrow(verifying(200, { isCount: true }))
+  t.throws(verifying(199, { isCount: true }), /has the count 199/)
+  t.throws(verifying(200), /has the count 200/)
+  t.throws(verifying(pageOf({}), {}, 2), /has customer 2/)
+  t.throws(verifying(pageOf({}).slice(1)), new RegExp(`has ${offersPerPage - 1} rows`))
+  t.throws(verifying(pageOf({}), { category: 8 }), /does not match/)
+  t.throws(verifying(pageOf({}), { priceMin: 500 }), /does not match/)
+  t.throws(verifying(pageOf({ inStock: false }), { inStock: true }), /does not match/)
+  t.throws(verifying(pageOf({}), { reverse: true }), /out of order/)
+  t.throws(verifying(pageOf({}).map(offer => ({ ...offer, text: '' }))), /incomplete text/)
 })
 
 test('an HTTP request counts only with a whole response of status 200', { timeout }, async (t) => {
