@@ -97,6 +97,9 @@ export async function withRichIndexes (db: Client, isNarrow: boolean): Promise<u
   orders.iterate('byLine', { eq: ['sku'], prefix: '1' })
   // @ts-expect-error The bound applies to the total.
   await orders.delMany('byTotal', { eq: ['a'], lt: '5' })
+  await orders.updateMany('byTotal', { eq: ['a'], lt: 5, keep: [] }, row => ({ ...row, total: row.total + 1 }))
+  // @ts-expect-error The total is a number.
+  await orders.updateMany('primary', {}, row => ({ ...row, total: '5' }))
   // @ts-expect-error There is no such option.
   await orders.find('byTotal', { eq: ['a'], limits: 5 })
   // @ts-expect-error The index is not unique.

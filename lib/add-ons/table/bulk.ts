@@ -1,6 +1,6 @@
 /**
- * `putMany()` and `delMany()`. Without `tx`, they commit batches ("pieces") in order, so a failure leaves a committed
- * prefix.
+ * `putMany()`, `updateMany()` and `delMany()`. Without `tx`, they commit batches ("pieces") in order, so a failure
+ * leaves a committed prefix.
  */
 import { abortError } from '../../base/abort-error.ts'
 import { READ_BYTES } from '../../base/bounded-reads.ts'
@@ -8,6 +8,7 @@ import { assert, codes, ReplicatorError } from '../../base/errors.ts'
 import { abortable, Conditions, nextTurnOf } from '../../base/wait.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { declareWrite } from '../handle/declare-write.ts'
+import type { BulkUpdate } from './bulk-update.ts'
 import type { RowWrite } from './entry-plan.ts'
 import { TableError } from './errors.ts'
 import type { Index } from './keys.ts'
@@ -16,8 +17,8 @@ import { withListingSlot } from './listing-slots.ts'
 import type { Selection } from './selection.ts'
 import type { TableStorage } from './storage.ts'
 import { callsIn } from './table-calls.ts'
-import type { BulkOptions } from './types.ts'
-import type { RowWriter } from './writer.ts'
+import type { BulkOptions, RefusedRow } from './types.ts'
+import type { RowCondition, RowWriter } from './writer.ts'
 
 const FIRST_ROWS = 64
 const PIECE_ROWS = 1024
@@ -33,19 +34,34 @@ const rowErrors = new Set<unknown>([
 
 type RowSource<Input> = Iterable<Input> | AsyncIterable<Input>
 
-/** The length and hash of a row's JSON, which `delMany()` keeps in place of the row. */
+/** The length and hash of a row's JSON, which a call with `tx` keeps in place of the row. */
 interface FoundRow {
   readonly size: number
   readonly hash: number
 }
 
-/** One call of `putMany()` or `delMany()`. Each of its methods resolves with the number of rows. */
+export interface WrittenPiece {
+  /** The number of rows that were written. */
+  readonly count: number
+  /** The approximate length of those rows and their index entries. */
+  readonly size: number
+  readonly refused?: readonly RefusedRow[]
+}
+
+export interface PieceWriter {
+  write (tx: Transaction, writes: readonly RowWrite[], toClean: Index[]): Promise<WrittenPiece>
+  /** Records a row that cannot be written, so that the call continues. Without this method, such a row ends it. */
+  refuse? (row: RefusedRow): void
+}
+
+/** One call on many rows. Each of its methods resolves with the number of rows that it has written. */
 export class BulkWrite {
   readonly #storage: TableStorage
   readonly #writer: RowWriter
   readonly #options: BulkOptions
   /** The number of rows that are committed. */
   #done = 0
+  #matched = 0
   /**
    * Whether no piece has committed yet. Only the first one needs `declareWrite()`: afterwards, an observer has all
    * writes acknowledged before the call.
@@ -59,11 +75,15 @@ export class BulkWrite {
     this.#options = options
   }
 
+  /** The number of rows that the query has matched, whether or not they have changed. */
+  get matched (): number { return this.#matched }
+
   /** Reads and validates the next rows while a piece commits. With a slow source, it commits partial pieces. */
   async put<Input> (
     rows: RowSource<Input>, prepare: (given: Input) => Promise<RowWrite>, ttlMs: number | undefined
   ): Promise<number> {
     const { env } = this.#storage.handle
+    const writer = this.#plainWriter(ttlMs)
     const changes = new Conditions(env)
     const buffer = { writes: [] as RowWrite[], size: 0, hasEnded: false, isClosed: false }
     const hasRoom = (): boolean => buffer.isClosed || (buffer.writes.length < PIECE_ROWS && buffer.size < PIECE_SIZE)
@@ -89,7 +109,7 @@ export class BulkWrite {
         buffer.size = 0
         changes.check()
         while (writes.length > 0) {
-          const { count } = await this.#commit(async (_, limit) => ({ writes: writes.slice(0, limit) }), ttlMs)
+          const { count } = await this.#commit(async (_, limit) => ({ writes: writes.slice(0, limit) }), writer)
           writes.splice(0, count)
         }
       } while (buffer.writes.length > 0 || !buffer.hasEnded)
@@ -104,40 +124,64 @@ export class BulkWrite {
     }
   }
 
-  /**
-   * Deletes each row that matches from the start of the call until its piece's transaction tests it. If updates can
-   * move rows within the range, a cursor could miss them, so the keys are listed from one snapshot instead.
-   */
-  async del (selection: Selection, most: number): Promise<number> {
+  del (selection: Selection, most: number): Promise<number> {
+    return this.#walk(selection, most, this.#plainWriter(undefined), false).catch((error: unknown) => {
+      throw withProgress(error, this.#done)
+    })
+  }
+
+  async update (selection: Selection, most: number, update: BulkUpdate): Promise<number> {
     try {
-      while (this.#done < most) {
-        const { last, rejected } = await this.#commit(async (tx, limit) => {
-          const { matches, rejected, last } = await selection.piece(tx, Math.min(limit, most - this.#done), limit)
-          return { last, rejected, writes: deletionsOf(matches.map(({ key }) => key)) }
-        })
-        if (last === undefined || this.#done === most) break
-        if (selection.range.canRowsMove) {
-          const delListed = (): Promise<number> => this.#delListed(selection, most, new Set(rejected))
-          return await withListingSlot(this.#storage.handle, this.#options.signal, delListed)
-        }
-        selection.range.continueAfter(last)
-      }
+      await this.#walk(selection, most, update, true)
+      update.assertNoneRefused()
       return this.#done
     } catch (error) {
       throw withProgress(error, this.#done)
     }
   }
 
-  /** Skips the rows that the first piece `rejected`, because a stateful filter must not see a row twice. */
-  async #delListed (selection: Selection, most: number, rejected: ReadonlySet<string>): Promise<number> {
+  #plainWriter (ttlMs: number | undefined): PieceWriter {
+    return { write: (tx, writes, toClean) => this.#writer.writeAll(tx, writes, ttlMs, toClean) }
+  }
+
+  /**
+   * Writes each row that matches from the start of the call until its piece's transaction tests it. If updates can
+   * move rows within the range, a cursor could miss them, so the keys are listed from one snapshot instead.
+   * `rowsRemain`: a written row may still match, and must not be written again.
+   */
+  async #walk (selection: Selection, most: number, writer: PieceWriter, rowsRemain: boolean): Promise<number> {
+    while (this.#matched < most) {
+      const { last, rejected, writes } = await this.#commit(async (tx, limit) => {
+        const { matches, rejected, last } = await selection.piece(tx, Math.min(limit, most - this.#matched), limit)
+        return { last, rejected, writes: writesAt(matches.map(({ key }) => key)) }
+      }, writer)
+      this.#matched += writes.length
+      if (last === undefined || this.#matched === most) break
+      if (selection.range.canRowsMove) {
+        // A stateful filter must not see a rejected row twice.
+        const skipped = new Set([...rejected, ...rowsRemain ? writes.map(({ key }) => key) : []])
+        const walkListed = (): Promise<number> => this.#walkListed(selection, most, writer, skipped, rowsRemain)
+        return await withListingSlot(this.#storage.handle, this.#options.signal, walkListed)
+      }
+      selection.range.continueAfter(last)
+    }
+    return this.#done
+  }
+
+  /** The listing repeats a key for each element of an array, and starts over if it loses its snapshot. */
+  async #walkListed (
+    selection: Selection, most: number, writer: PieceWriter, skipped: Set<string>, rowsRemain: boolean
+  ): Promise<number> {
     for await (const listed of selection.rowKeys(PIECE_ROWS)) {
-      const keys = listed.filter(key => !rejected.has(key))
+      const keys = [...new Set(listed)].filter(key => !skipped.has(key))
       while (keys.length > 0) {
-        const { examined } = await this.#commit(async (tx, limit) => {
-          const { matching, examined } = await selection.matchKeys(tx, keys.slice(0, limit), most - this.#done)
-          return { examined, writes: deletionsOf(matching) }
-        })
-        if (this.#done === most) return most
+        const { examined, writes } = await this.#commit(async (tx, limit) => {
+          const { matching, examined } = await selection.matchKeys(tx, keys.slice(0, limit), most - this.#matched)
+          return { examined, writes: writesAt(matching) }
+        }, writer)
+        this.#matched += writes.length
+        if (this.#matched === most) return this.#done
+        if (rowsRemain) for (const { key } of writes) skipped.add(key)
         keys.splice(0, examined)
       }
     }
@@ -173,7 +217,20 @@ export class BulkWrite {
     return this.#advance(puts.length)
   }
 
-  async delIn (tx: Transaction, selection: Selection, most: number): Promise<number> {
+  delIn (tx: Transaction, selection: Selection, most: number): Promise<number> {
+    return this.#writeIn(tx, selection, most, (key, condition) => this.#writer.del({ tx }, key, condition))
+  }
+
+  updateIn (tx: Transaction, selection: Selection, most: number, update: BulkUpdate): Promise<number> {
+    const write = (key: string, condition: RowCondition): Promise<boolean> => update.writeIn(tx, key, condition)
+    return this.#writeIn(tx, selection, most, write, () => { update.assertNoneRefused() })
+  }
+
+  /** Writes the rows of a query within `tx`. `write` resolves with whether it has written its row. */
+  async #writeIn (
+    tx: Transaction, selection: Selection, most: number,
+    write: (key: string, condition: RowCondition) => Promise<boolean>, assertComplete?: () => void
+  ): Promise<number> {
     declareWrite(tx)
     const calls = callsIn(tx, this.#storage)
     const find = async (giveWay: () => void): Promise<Map<string, FoundRow>> => {
@@ -183,57 +240,60 @@ export class BulkWrite {
         if (rows.size === most) break
         assertAtomic(rows.set(key, { size: text.length, hash: hashOf(text) }).size)
       }
+      this.#matched = rows.size
       return rows
     }
-    // Queues all deletions immediately, but reads only `READ_BYTES` of rows at a time.
-    const delAll = (rows: Map<string, FoundRow>): Promise<boolean[]> => {
+    // Queues all writes immediately, but reads only `READ_BYTES` of rows at a time.
+    const writeAll = (rows: Map<string, FoundRow>): Promise<boolean[]> => {
       let after: Promise<unknown> | null = null
       let bytes = 0
       return Promise.all([...rows].map(([key, { size, hash }]) => {
         if (bytes >= READ_BYTES) [after, bytes] = [calls.earlier, 0]
         bytes += size
         // Test again if the row has changed: an earlier, suspended call may have written it since.
-        return this.#writer.del({ tx }, key, text => hashOf(text) === hash || selection.includes(tx, key, text), after)
+        return write(key, { after, onlyIf: text => hashOf(text) === hash || selection.includes(tx, key, text) })
       }))
     }
     try {
-      const deleted = await calls.select(find, delAll)
-      return this.#advance(deleted.filter(Boolean).length)
+      const written = await calls.select(find, writeAll)
+      assertComplete?.()
+      return this.#advance(written.filter(Boolean).length)
     } catch (error) {
       throw this.#storage.fail(tx, withProgress(error, 0))
     }
   }
 
   /**
-   * Commits one piece from `next`: all its deletions, or its first `count` puts. The signal does not interrupt a piece,
-   * so that `#done` stays exact.
+   * Commits one piece from `next`: all its deletions or updates, or its first `count` puts. The signal does not
+   * interrupt a piece, so that `#done` stays exact.
    */
   async #commit<Piece extends { readonly writes: readonly RowWrite[] }> (
-    next: (tx: Transaction, limit: number) => Promise<Piece>, ttlMs?: number
+    next: (tx: Transaction, limit: number) => Promise<Piece>, writer: PieceWriter
   ): Promise<Piece & { count: number }> {
     for (let toClean: Index[] = []; ;) {
       this.#assertNotAborted()
-      // The row count of the last attempt, used only for error recovery. Attempts share no other result.
-      let tried = this.#limit
-      const committed = await this.#storage.transaction(async tx => {
+      // The piece of the last attempt, used only for error recovery. Attempts share no other result.
+      let attempted: Piece | undefined
+      const firstLimit = this.#limit
+      const committed = await this.#storage.transaction<WrittenPiece & { piece: Piece }>(async tx => {
         if (this.#isFirst) declareWrite(tx)
         if (tx.attempt > 1) this.#limit = Math.ceil(this.#limit / 4)
         assert(this.#limit >= 1, 'a piece has room for a row')
-        const piece = await next(tx, this.#limit)
-        tried = piece.writes.length
-        if (tried === 0) return { piece, count: 0, size: 0 }
-        return { piece, ...await this.#writer.writeAll(tx, piece.writes, ttlMs, toClean) }
-      }, { timeoutMs: this.#options.timeoutMs }).catch((error: ReplicatorError | undefined) => {
-        if (!rowErrors.has(error?.code) || error?.outcome === 'unknown') throw error
+        const piece = attempted = await next(tx, this.#limit)
+        if (piece.writes.length === 0) return { piece, count: 0, size: 0 }
+        return { piece, ...await writer.write(tx, piece.writes, toClean) }
+      }, { timeoutMs: this.#options.timeoutMs }).catch((error: ReplicatorError) => {
+        if (!rowErrors.has(error?.code) || error.outcome === 'unknown') throw error
+        const tried = attempted?.writes.length ?? firstLimit
         toClean = tried === 1 && toClean.length === 0 ? this.#writer.indexesToCleanAfter(error) : []
-        if (tried <= 1 && toClean.length === 0) throw error
-      })
-      if (committed === undefined) {
+        if (tried <= 1 && toClean.length === 0) return withRefusedRow(attempted, writer, error)
         this.#limit = Math.ceil(tried / 2)
-        continue
-      }
+        return undefined
+      })
+      if (committed === undefined) continue
       this.#isFirst = false
-      const { piece, count, size } = committed
+      const { piece, count, size, refused = [] } = committed
+      for (const row of refused) writer.refuse?.(row)
       this.#limit = Math.min(PIECE_ROWS, 2 * this.#limit, size === 0 ? Infinity : Math.ceil(count * PIECE_SIZE / size))
       if (count > 0) await this.#writer.afterCommit(toClean)
       this.#advance(count)
@@ -253,7 +313,17 @@ export class BulkWrite {
   }
 }
 
-function deletionsOf (keys: readonly string[]): RowWrite[] {
+/** The result of a piece whose only row has failed its transaction, as by its size. Throws if that ends the call. */
+function withRefusedRow<Piece extends { readonly writes: readonly RowWrite[] }> (
+  piece: Piece | undefined, writer: PieceWriter, error: ReplicatorError
+): WrittenPiece & { piece: Piece } {
+  const key = piece?.writes[0]?.key
+  if (writer.refuse === undefined || key === undefined || error.code === codes.conflict) throw error
+  return { piece: piece as Piece, count: 0, size: 0, refused: [{ key, error }] }
+}
+
+/** The writes of a piece that a query has selected. They have no rows: the `PieceWriter` decides what happens. */
+function writesAt (keys: readonly string[]): RowWrite[] {
   return [...new Set(keys)].map(key => ({ key, row: undefined }))
 }
 

@@ -3,9 +3,9 @@ import { codes, ReplicatorError } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
 import { nameOf } from '../../database/conditions.ts'
 import { decodeKey, ENTRY_LENGTH_MAX } from './keys.ts'
-import type { Duplicate, Issue } from './types.ts'
+import type { Duplicate, Issue, RefusedRow } from './types.ts'
 
-type Details = Pick<TableError, 'index' | 'key' | 'issues' | 'duplicates'>
+type Details = Pick<TableError, 'index' | 'key' | 'issues' | 'duplicates' | 'refused'>
 
 interface KeyedTable {
   readonly key: readonly string[] | null
@@ -19,7 +19,9 @@ export class TableError extends ReplicatorError {
   declare readonly issues?: readonly Issue[]
   /** If the build of a unique index has failed: up to 100 pairs of rows. */
   declare readonly duplicates?: readonly Duplicate[]
-  /** From `putMany()` and `delMany()`: how many rows are committed. */
+  /** From `updateMany()`: up to 100 rows that it could not update. */
+  declare readonly refused?: readonly RefusedRow[]
+  /** From `putMany()`, `updateMany()` and `delMany()`: how many rows are committed. */
   declare readonly done?: number
   /** From `putMany()`: the position in the input, from 0, of the row at which it has stopped. */
   declare readonly position?: number

@@ -1,12 +1,12 @@
 import {
-  boolean, bounds, callback, flag, integer, nullable, optional, optionsOf, signal, unchecked, withMethod
+  boolean, bounds, callback, checked, flag, integer, nullable, optional, optionsOf, signal, unchecked, withMethod
 } from '../../base/options.ts'
 import { assertNone, ttlOption } from '../../database/write-options.ts'
 import { transactionOptions } from '../../replicator/transactions/call.ts'
 import { invalidKey } from './errors.ts'
 import type {
   CheckOptions, CountQuery, DelManyQuery, DelOptions, GetOptions, PageQuery, PutManyOptions, PutOptions, Query,
-  ReadyOptions, UpdateOptions
+  ReadyOptions, UpdateManyQuery, UpdateOptions
 } from './types.ts'
 import type { WriteCall } from './writer.ts'
 
@@ -38,14 +38,20 @@ export const readReady = optionsOf<ReadyOptions>()({ signal, onProgress: optiona
 export const readDrop = optionsOf<Pick<ReadyOptions, 'signal'>>()({ signal })
 export const readCheck = optionsOf<CheckOptions>()({ signal, repair: optional(boolean, true) })
 export const readPutMany = optionsOf<PutManyOptions>()({ ...bulk, ttlMs: ttlOption, key: optional(callback) })
-const readDeletion = optionsOf<DelManyQuery<any, any>>()({ ...query, ...bulk, reverse: flag })
+export const readDelMany =
+  withDefinedConditions(optionsOf<DelManyQuery<any, any>>()({ ...query, ...bulk, reverse: flag }))
+export const readUpdateMany = withDefinedConditions(optionsOf<UpdateManyQuery<any, any>>()({
+  ...query, ...bulk, reverse: flag, keep: optional(checked('an array of field names', Array.isArray))
+}))
 
-/** A condition that is `undefined` by mistake must not widen a deletion. */
-export function readDelMany (given: DelManyQuery<any, any>): ReturnType<typeof readDeletion> {
-  const options = readDeletion(given)
-  const unset = Object.entries(given).find(([name, value]) => value === undefined && name in conditions)
-  if (unset !== undefined) throw invalidKey(`'${unset[0]}' is undefined: leave it out to delete without this condition`)
-  return options
+/** A condition that is `undefined` by mistake must not widen a write. */
+function withDefinedConditions<Given extends object, Read> (read: (given: Given) => Read): (given: Given) => Read {
+  return given => {
+    const options = read(given)
+    const unset = Object.entries(given).find(([name, value]) => value === undefined && name in conditions)
+    if (unset !== undefined) throw invalidKey(`'${unset[0]}' is undefined: leave it out to go without this condition`)
+    return options
+  }
 }
 
 export function callOf (call: WriteCall): WriteCall {

@@ -136,6 +136,7 @@ async function callsOf (t: Test): Promise<Array<[string, Call]>> {
     ...methodsOf('Table', rows, { get: [1], getMany: [[1]], getBy: ['name', 'ann'], find: ['name'], iterate: ['name'], count: ['name'] }),
     ...methodsOf('Table', rows, { ready: [], del: [1], drop: ['none'], check: [] }),
     ...methodsOf('Table', rows, { delMany: ['name'] }, { required: { eq: ['ann'] } }),
+    ['Table.updateMany', { run: options => rows.updateMany('name', options, nothing), required: { eq: ['ann'] } }],
     ...methodsOf('Queue', jobs, { add: [1], schedule: ['s', '0 0 1 1 *', 1], unschedule: ['s'], counts: [], list: ['waiting'], dead: [] }),
     ...methodsOf('Queue', jobs, { pause: [], resume: [], revive: ['id'], deleteDead: ['id'], cancel: ['id'], runNow: ['id'] }),
     ...methodsOf('Copy', copy, { sync: [], cancel: ['id'] }),

@@ -132,6 +132,7 @@ const families: Family[] = [{
     'rows.upsert': (at, id, tx) => at.rows.upsert(`${id}a`, (found: any) => row(id, 'a', { credit: (found?.credit ?? 5) + 1 }), { tx }),
     'rows.del': (at, id, tx) => at.rows.del(`${id}a`, { tx }),
     'rows.putMany': (at, id, tx) => at.rows.putMany([row(id, 'b', { credit: 30 }), row(id, 'c')], { tx }),
+    'rows.updateMany': (at, id, tx) => at.rows.updateMany('byTeam', { eq: [id], tx }, (found: any) => { found.credit += 7 }),
     'rows.delMany': (at, id, tx) => at.rows.delMany('byTeam', { eq: [id], tx })
   },
   others: {
@@ -221,7 +222,8 @@ const families: Family[] = [{
 
 const notAtomic = [
   // These take several steps, or see that another call is under way.
-  'db.clear', 'db.clear limit', 'rows.find', 'rows.iterate', 'rows.putMany', 'rows.delMany', 'lock.tryAcquire',
+  'db.clear', 'db.clear limit', 'rows.find', 'rows.iterate', 'rows.putMany', 'rows.updateMany', 'rows.delMany',
+  'lock.tryAcquire',
   // A store checks only the last of the values that share a write: see the reference of the adapters.
   'cache.set too large'
 ]

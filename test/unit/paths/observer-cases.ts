@@ -58,6 +58,7 @@ const tableCases = [
       update: (p, o) => p.rows.update(1, (row: any) => { row.rank++ }, o),
       upsert: (p, o) => p.rows.upsert(2, () => ({ ...ROW, id: 2 }), o),
       del: (p, o) => p.rows.del(1, o),
+      updateMany: (p, o) => p.rows.updateMany('byOwner', { eq: ['ann'], ...o }, (row: any) => { row.rank++ }),
       delMany: (p, o) => p.rows.delMany('byOwner', { eq: ['ann'], ...o })
     }),
     // These share a transaction.

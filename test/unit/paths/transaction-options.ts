@@ -63,6 +63,7 @@ const functions = [
     'rows.find("byOwner", { tx, limit: 1 }).then(({ cursor }) => collect(rows.iterate("byOwner", { tx, after: cursor }), 9))'
   ],
   callsOf('rows.delMany("byOwner", { $ })', ordered).flatMap(call => [call, 'rows.getMany([0, 1, 2], { tx })', putRows]),
+  callsOf('rows.updateMany("byOwner", { $ }, row => { row.rank++ })', ordered).flatMap(call => [call, 'rows.getMany([0, 1, 2], { tx })']),
   [
     'rows.update(0, row => { row.rank++ }, { tx, ttlMs: null })',
     `rows.upsert(1, row => ({ ...row, rank: 9 }), { tx, ttlMs: ${2 * HOUR} })`,
@@ -81,17 +82,22 @@ const functions = [
     ...callsOf('collect(newerRows.iterate("byEmail", { $ }), 9)', DEFAULTS),
     ...callsOf('newerRows.count("primary", { $, filter: row => row.tag === "none" })', DEFAULTS),
     ...callsOf('newerRows.delMany("primary", { $, filter: row => row.tag === "none" && row.id === 2 })', DEFAULTS),
+    ...callsOf('newerRows.updateMany("primary", { $, filter: row => row.tag === "none" && row.id === 1 }, row => row)', DEFAULTS),
+    'rows.updateMany("primary", { tx, keep: [], onProgress: at => (kept.progress ??= []).push(at) }, row => { row.rank++ })' +
+      '.then(() => kept.progress.splice(0))',
     ...['putMany([{ id: 4, owner: "ed", rank: 0 }]', 'delMany("primary"'].flatMap(call =>
       callsOf(`rows.${call}, { $${call.startsWith('del') ? ', eq: [4]' : ''} }).then(() => kept.progress.splice(0))`, ['onProgress: at => (kept.progress ??= []).push(at)'])),
     ...[`insert(${ROW}`, `put(${ROW}`, 'update(3, row => row', 'upsert(3, row => row', 'del(3']
       .flatMap(call => callsOf(`rows.${call}, { $ })`, refused)),
     ...[`putMany([${ROW}]`, 'delMany("primary"'].flatMap(call => callsOf(`rows.${call}, { $ })`, ['timeoutMs: 1000'])),
+    ...callsOf('rows.updateMany("primary", { $ }, row => row)', ['timeoutMs: 1000']),
     ...ephemeralCalls
   ]
 ]
 
 /** An aborted call on many rows fails its transaction, although the function catches the error. */
-const abortedFunctions = [`putMany([${ROW}]`, 'delMany("primary"'].map(call => callsOf(`rows.${call}, { $ })`, [ABORTED]))
+const abortedFunctions = [`putMany([${ROW}], { $ })`, 'updateMany("primary", { $ }, row => row)', 'delMany("primary", { $ })']
+  .map(call => callsOf(`rows.${call}`, [ABORTED]))
 
 const mutatorFill = [0, 1, 2, 3].map(n => `tx.put("k${n}", "1${n}", { ...data })`)
 const ofMutator = (calls: string[]): string[] => calls.filter(call => /^tx\.(get|iterator|keys|values|put|del)\(/.test(call) && !/signal|: false/.test(call))
@@ -136,6 +142,7 @@ export const declaredOptions: Record<string, readonly string[]> = {
     upsert: table.readUpdate,
     del: table.readDel,
     putMany: table.readPutMany,
+    updateMany: table.readUpdateMany,
     delMany: table.readDelMany
   }).map(([method, read]) => [`table.${method}`, Object.keys(read({}))]))
 }

@@ -157,6 +157,7 @@ class Generator {
       ({ method: `table.${name}`, code: () => code(this.#query()), waits: ['now', 'now', 'now', 'never'], isUnordered: true })
     const ttl = (): string => this.#pick('{ tx }', '{ tx }', `{ tx, ttlMs: ${HOUR} }`)
     const put = call('put', () => `${this.#row()}, ${ttl()}`)
+    const bulk = this.#seed % 2 === 0 ? query('delMany') : query('updateMany', args => `rows.updateMany(${args}, row => { row.rank++ })`)
     return [
       put, put,
       call('insert', () => `${this.#row()}, ${ttl()}`),
@@ -170,7 +171,7 @@ class Generator {
       call('getMany', () => `[${this.#id()}, ${this.#id()}], { tx }`),
       { ...call('getBy', () => `"byEmail", ${this.#email()}, { tx }`), waits: ['now'], isUnordered: true },
       { ...call('putMany', () => `[${this.#row()}, ${this.#row()}], { tx }`), waits: ['now'], isUnordered: true, isSingle: true },
-      { ...query('delMany'), waits: ['now'], isSingle: true },
+      { ...bulk, waits: ['now'], isSingle: true },
       query('find'),
       query('count'),
       query('iterate', args => `collect(rows.iterate(${args}), 100)`),
