@@ -129,7 +129,7 @@ export const fixedLimits = {
   readTicks: { value: 20 },
   /** bytes appended but not synced with `durability: 'memory'`, at most a quarter of the log | a sync */
   unsyncedBytes: { value: 4 * MIB },
-  /** bytes applied but not flushed, at most a quarter of the log, and less with a small heap | a flush */
+  /** bytes applied but not flushed, at most a quarter of the log, less with a small heap or many databases | a flush */
   flushBytes: { value: 16 * MIB },
   /** operations applied but not flushed, which a start after a crash replays | a flush */
   flushOperations: { value: 200_000 },

@@ -15,8 +15,8 @@ export interface Store {
   batch (operations: Iterable<Operation>, options: { sync: boolean }): Promise<void>
   /** Whether `flush()` is supported. If not, each batch that must be durable needs `sync`. */
   readonly flushes: boolean
-  /** The bytes to apply between two flushes. Default: the limit `unsyncedBytes`. */
-  readonly flushBytes?: number | undefined
+  /** The bytes to apply between two flushes, known once the store is open. Default: the limit `unsyncedBytes`. */
+  readonly flushBytes?: (() => number) | undefined
   /** Whether the store keeps files other than LevelDB's, which no scrub can check. */
   readonly hasForeignFiles?: boolean
   /** Makes earlier writes durable, without blocking new ones. Returns false instead if the store is closing. */
