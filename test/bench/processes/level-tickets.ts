@@ -18,7 +18,10 @@ export function levelTickets (owner: TableOwner, library?: string): OpenTickets 
         ? tickets.rows.batch(all.map(ticket => ({ type: 'put', key: tickets.keyOf(ticket.id), value: ticket })))
         : Promise.all(all.map(ticket => tickets.insert(ticket))),
       load: all => tickets.putMany(all),
-      async closeAll (agent) {
+      ...tickets.updateMany !== undefined && {
+        closeAll: agent => tickets.updateMany('byAgent', { eq: [agent, 'open'] }, row => { row.status = 'closed' })
+      },
+      async closeInPages (agent) {
         let count = 0
         let after: string | undefined
         do {

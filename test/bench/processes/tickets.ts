@@ -23,12 +23,17 @@ export type TicketIndex = keyof typeof ticketIndexes
 /** `'many'`: `putMany()`, or `INSERT` with many rows. `'copy'`: PostgreSQL's `COPY`. A number: so many callers of `insert()`. */
 export type ImportMethod = 'many' | 'copy' | number
 
+export type UpdateCall = 'closeAll' | 'closeInPages'
+
 export interface TicketTable {
   insert (ticket: Ticket): Promise<unknown>
   insertAll (tickets: Ticket[]): Promise<unknown>
   load (tickets: Iterable<Ticket>, method: 'many' | 'copy'): Promise<unknown>
-  /** These two change the agent's open tickets, or delete the closed ones, and resolve with their number. */
-  closeAll (agent: string): Promise<number>
+  /** Closes the agent's open tickets in one call, and resolves with their number. Absent in releases without `updateMany()`. */
+  closeAll? (agent: string): Promise<number>
+  /** The same by a loop over pages, each in a transaction. Absent in PostgreSQL. */
+  closeInPages? (agent: string): Promise<number>
+  /** Deletes the agent's closed tickets, and resolves with their number. */
   deleteClosed (agent: string): Promise<number>
   /** One `delMany()` of all rows. Absent in PostgreSQL, and in releases without `putMany()` and `delMany()`. */
   deleteAll? (): Promise<number>
@@ -47,8 +52,9 @@ export interface TicketMethods {
   fillTickets (name: string, rows: number): Promise<void>
   /** These two resolve with rows a second. The second takes the imported rows of one of the `importedAgents`. */
   importRate (name: string, rows: number, method: ImportMethod): Promise<number>
-  queryRate (name: string, rows: number, call: 'closeAll' | 'deleteClosed', agent: number): Promise<number>
+  queryRate (name: string, rows: number, call: UpdateCall | 'deleteClosed', agent: number): Promise<number>
   hasBulkCalls (name: string): boolean
+  updateCalls (name: string): UpdateCall[]
   /** Rows a second. */
   deleteAllRate (name: string, rows: number): Promise<number>
   insertRate (name: string, callers: number, ms: number): Promise<Rate>
@@ -110,11 +116,12 @@ export function ticketMethods (open: OpenTickets): TicketMethods {
     },
     async queryRate (name, rows, call, agent) {
       const begun = performance.now()
-      const count = await tables.get(name)![call](`agent${agent}`)
+      const count = await tables.get(name)![call]!(`agent${agent}`)
       if (count !== Math.ceil((rows - agent) / importedAgents)) throw new Error(`${call} has changed ${count} of ${rows} rows`)
       return count / (performance.now() - begun) * 1000
     },
     hasBulkCalls: name => tables.get(name)!.deleteAll !== undefined,
+    updateCalls: name => (['closeAll', 'closeInPages'] as const).filter(call => call in tables.get(name)!),
     async deleteAllRate (name, rows) {
       const begun = performance.now()
       const count = await tables.get(name)!.deleteAll!()

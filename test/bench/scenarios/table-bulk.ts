@@ -12,12 +12,13 @@ type Client = Child<TicketMethods & FootprintMethods>
 
 export const bulkRowNames = { all: 'putMany()', quarter: 'putMany(), a quarter of the rows', lone: 'a lone delMany() on a node' }
 const insertCallers = [64, 512]
+const updateNames = { closeAll: 'update by query', closeInPages: 'update by a loop over pages' }
 
 export const tableBulk: Scenario = {
   name: 'table-bulk',
   title: 'Bulk writes of tables',
   about: 'One client imports the rows of the scenario "tables", with both indexes, and then updates and deletes a twentieth of them by a query. ' +
-    'Our update is a loop over pages of 500 rows, each in a transaction. PostgreSQL has two synchronous standbys, and its COPY reads a file. ' +
+    'We update by updateMany(), and by a loop over pages of 500 rows, each in a transaction. PostgreSQL has two synchronous standbys, and its COPY reads a file. ' +
     'Then the coordinator imports a new table, and deletes all of it with one delMany() over an index. Each commit of --against imports a quarter ' +
     'of the rows with concurrent calls of insert(), and then does the same as this tree if it has those calls. The systems run one after the other, ' +
     "and all counts are verified. Each figure is the median of --repeats, after a warm-up. Memory is the peak of the client's anonymous memory.",
@@ -63,10 +64,6 @@ async function measureSystem ({ settings, note }: Bench, { config, commit, clust
     const [values] = await mediansOf(repeats, [() => importRows(count, method)])
     return { name, values: values! }
   }
-  const query = async (table: string, count: number, agent: number): Promise<Row['values']> => ({
-    update: await client.call('queryRate', table, count, 'closeAll', agent),
-    delete: await client.call('queryRate', table, count, 'deleteClosed', agent)
-  })
 
   note('warming up')
   const rows: Row[] = []
@@ -83,17 +80,26 @@ async function measureSystem ({ settings, note }: Bench, { config, commit, clust
   rows.push(await (isPostgres ? load('COPY, PostgreSQL', bulkRows, 'copy') : load(bulkRowNames.quarter + suffix, quarter, 'many')))
   rows.push(await load(isPostgres ? 'INSERT of 1,000 rows, PostgreSQL' : bulkRowNames.all + suffix, bulkRows, 'many'))
   note('update and delete by query')
-  // The warm-up updates and deletes every row of its table. Each repeat then has a table of its own.
-  for (let agent = 0; agent < importedAgents; agent++) await query(warmUpTable, warmUpWrites, agent)
-  const [rates] = await mediansOf(repeats, [repeat => query(tables.at(-1 - repeat)!, bulkRows, 0)])
-  for (const [call, perSecond] of Object.entries(rates!)) {
-    rows.push({ name: `${call} by query${suffix}`, values: { perSecond } })
+  // The warm-up updates and deletes rows of its table. Each repeat then has a table of its own.
+  for (let agent = 0; agent < importedAgents; agent += 2) await queryRates(client, warmUpTable, warmUpWrites, agent)
+  const [rates] = await mediansOf(repeats, [repeat => queryRates(client, tables.at(-1 - repeat)!, bulkRows, 0)])
+  for (const [name, perSecond] of Object.entries(rates!)) {
+    rows.push({ name: name + suffix, values: { perSecond } })
   }
   if (cluster === undefined) return rows
   note(bulkRowNames.lone)
   await deleteNewTable(cluster.coordinator, 'lone', warmUpWrites)
   const [lone] = await mediansOf(repeats, [repeat => deleteNewTable(cluster.coordinator, `lone${repeat}`, bulkRows)])
   return [...rows, { name: bulkRowNames.lone + suffix, values: lone! }]
+}
+
+/** Each way to update takes the rows of its own agent, from `agent` on. The delete takes those of `agent`. */
+async function queryRates (client: Client, table: string, count: number, agent: number): Promise<Row['values']> {
+  const rates: Row['values'] = {}
+  for (const [i, call] of (await client.call('updateCalls', table)).entries()) {
+    rates[updateNames[call]] = await client.call('queryRate', table, count, call, agent + i)
+  }
+  return { ...rates, 'delete by query': await client.call('queryRate', table, count, 'deleteClosed', agent) }
 }
 
 async function deleteNewTable (node: ClusterNode, table: string, count: number): Promise<Row['values']> {
