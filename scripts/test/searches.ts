@@ -175,6 +175,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/paths/transactions': ALL,
   'unit/replicator/feeds/cost': ['a stretch gives the same writes whether it is', 'the range index finds exactly the ranges that'],
   'unit/replicator/read-cache/model': ALL,
+  'unit/replicator/read-cache/queries': ALL,
   'unit/replicator/read-cache/storm': ALL,
   'unit/replicator/split-keys/read-check': ['the check heals each key'],
   'unit/replicator/split-keys/seeds': ALL,

@@ -389,7 +389,9 @@ unit/replicator/peer-address
 unit/replicator/read-cache/cache lib/database
 unit/replicator/read-cache/memory
 unit/replicator/read-cache/model
+unit/replicator/read-cache/queries lib/add-ons/table
 unit/replicator/read-cache/replaced lib/database
+unit/replicator/read-cache/spans lib/add-ons/table
 unit/replicator/read-cache/storm lib/database
 unit/replicator/split-keys
 unit/replicator/transactions/contention

@@ -1,8 +1,9 @@
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Row } from './keys.ts'
 import { parseRow } from './keys.ts'
+import type { Match } from './matches.ts'
 import type { QueryRange } from './query.ts'
-import type { Found, Match, RowReader } from './reader.ts'
+import type { Found, RowReader } from './reader.ts'
 import type { SnapshotReads } from './snapshot-reads.ts'
 
 /** The bounds of a filtered query's read size. The maximum still fits one round trip. */
@@ -48,12 +49,17 @@ export class Selection {
   /** Up to `limit` matches among the first `size` rows of a read. */
   async #select ({ matches: found, isCut }: Found, limit: number, size: number): Promise<SelectedPiece> {
     const { complete } = this.#callbacks
-    if (complete !== undefined) await Promise.all(found.map(({ row }) => complete(row)))
     const matches: Match[] = []
     const rejected: string[] = []
+    let completed = 0
     for (const [i, match] of found.entries()) {
       const isFull = i === size || matches.length === limit
       if (isFull) return { matches, rejected, last: found[i - 1]?.position, isCut: false }
+      if (complete !== undefined && i === completed) {
+        // Complete only the rows that are certain to be examined, since that parses them.
+        completed = Math.min(size, i + limit - matches.length)
+        await Promise.all(found.slice(i, completed).map(({ row }) => complete(row)))
+      }
       if (this.#passes(match.row)) matches.push(match)
       else rejected.push(match.key)
     }

@@ -1,3 +1,6 @@
+/** Longer values are not cached. */
+export const VALUE_LENGTH_MAX = 16 * 1024
+
 /** The state of an item whose first read is in flight. */
 export const LOADING = Symbol('loading')
 
@@ -13,8 +16,8 @@ export interface ItemTable {
 }
 
 /**
- * A cached value or range. It begins as `LOADING`, and then alternates between valid and changed by a write. In any
- * state it may be dropped, which is final.
+ * A cached value or span. A value begins as `LOADING`, and a span as valid. Then it alternates between valid and
+ * changed by a write. In any state it may be dropped, which is final.
  */
 export class Item {
   readonly table: ItemTable
@@ -35,6 +38,11 @@ export class Item {
   }
 
   get isDropped (): boolean { return this.slot < 0 }
+
+  /** Whether the item answers a read of this version of the store. */
+  isValidAt (version: number): boolean {
+    return this.awaits === null && this.since <= version
+  }
 
   /**
    * Hides the item until a write ends. Returns false if another write in flight has changed it: the order in which

@@ -1,51 +1,57 @@
-import type { TextEntry } from '../../base/bounded-reads.ts'
-import type { RowQuery } from '../../database/store-cache.ts'
+/** Follows the entries of a span to the cached values that they point to, and remembers which have passed a test. */
+import type { EntryTest, RowQuery } from '../../database/store-cache.ts'
 import { hashOfId, idOf } from './keys.ts'
+import type { Entry } from './span.ts'
 import type { CachedValue, ValueTable } from './values.ts'
 
-/** The cached values that the entries of a range point to. It saves a lookup for each of them. */
-export interface Join {
-  readonly first: string
-  readonly prefix: string
-  /** The item of the key `first`, and one for each entry. */
-  readonly items: readonly CachedValue[]
-  /** The store's version when the join was made. An item that is newer has changed. */
-  readonly version: number
-  /** See `CachedRows`. */
-  readonly memo: { isChecked: boolean }
-}
+/** The item of the key `first`, and that of each entry's row. All are valid. */
+export type Join = [first: CachedValue, ...rows: CachedValue[]]
 
-export class Joins {
-  readonly #values: ValueTable
-  /** Each change of a range replaces its array of entries, which thus ends the join. */
-  readonly #byEntries = new WeakMap<readonly TextEntry[], Join>()
-
-  constructor (values: ValueTable) {
-    this.#values = values
+/** Returns null if one of the values is not cached, or is being written. The entries must have their values. */
+export function join (values: ValueTable, entries: readonly Entry[], query: RowQuery): Join | null {
+  const first = itemOf(values, query.first)
+  if (first?.awaits !== null) return null
+  const items: Join = [first]
+  const prefix = idOf(query.prefix)
+  for (const entry of entries) {
+    const row = hasRowAt(entry, prefix) ? entry.row : findRow(values, entry, query.prefix)
+    if (row?.awaits !== null) return null
+    items.push(row)
   }
-
-  /** Returns a join whose items are all valid; null if one of the values is not cached. */
-  find (entries: readonly TextEntry[], query: RowQuery, version: number): Join | null {
-    const known = this.#byEntries.get(entries)
-    if (known !== undefined && isCurrent(known, query)) return known
-    const items: CachedValue[] = []
-    for (const key of rowKeysOf(entries, query)) {
-      const id = idOf(key)
-      const item = this.#values.find(id, hashOfId(id))
-      if (item?.awaits !== null) return null
-      items.push(item)
-    }
-    const join = { first: query.first, prefix: query.prefix, items, version, memo: { isChecked: false } }
-    this.#byEntries.set(entries, join)
-    return join
-  }
+  return items
 }
 
-export function rowKeysOf (entries: readonly TextEntry[], { first, prefix }: RowQuery): string[] {
-  return [first, ...entries.map(([, key]) => prefix + key)]
+/**
+ * Whether all entries pass the test at `version`, the current one. An entry is tested again only if its row or the
+ * key `first` has changed since it passed. A change of the entry itself has replaced it.
+ */
+export function allPass (entries: readonly Entry[], items: Join | null, test: EntryTest, version: number): boolean {
+  const firstSince = items?.[0].since ?? 0
+  return entries.every((entry, i) => {
+    const row = items?.[i + 1]
+    const changedAt = Math.max(firstSince, row?.since ?? 0)
+    if (entry.passedTest === test.name && entry.passedAt >= changedAt) return true
+    if (!test.passes(entry.key, entry.value as string, row?.read('utf8') as string | undefined)) return false
+    entry.passedTest = test.name
+    entry.passedAt = version
+    return true
+  })
 }
 
-function isCurrent ({ first, prefix, items, version }: Join, query: RowQuery): boolean {
-  if (first !== query.first || prefix !== query.prefix) return false
-  return items.every(item => !item.isDropped && item.awaits === null && item.since <= version)
+/** Whether the entry's pointer leads to its row under this prefix. All callers share it, whatever their prefix. */
+function hasRowAt ({ row, rowPrefixLength }: Entry, prefix: string): boolean {
+  if (row === null || row.isDropped) return false
+  return rowPrefixLength === prefix.length && row.id.startsWith(prefix)
+}
+
+function findRow (values: ValueTable, entry: Entry, prefix: string): CachedValue | null {
+  entry.row = itemOf(values, prefix + (entry.value as string)) ?? null
+  entry.rowPrefixLength = idOf(prefix).length
+  entry.passedTest = null
+  return entry.row
+}
+
+function itemOf (values: ValueTable, key: string): CachedValue | undefined {
+  const id = idOf(key)
+  return values.find(id, hashOfId(id))
 }

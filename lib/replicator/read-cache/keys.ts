@@ -1,8 +1,11 @@
 import { keyString, toBytes } from '../../base/text.ts'
 import type { Data } from '../../database/private-api.ts'
+import type { ByteRange } from '../../store/keys.ts'
 
 /** Longer keys and bounds are not cached. */
 export const KEY_LENGTH_MAX = 1024
+/** A read of more keys is bulk work, which bypasses the cache. */
+export const KEYS_MAX = 1024
 
 const NOT_ASCII = /[^\0-\x7f]/
 const FNV_OFFSET = 0x811c9dc5 | 0
@@ -16,6 +19,15 @@ export function idOf (key: Data): string {
 
 export function keyOfId (id: string): Buffer {
   return Buffer.from(id, 'latin1')
+}
+
+export function isTooLong (key: Data): boolean {
+  return key.length > KEY_LENGTH_MAX
+}
+
+/** The bounds of a range of ids, as bytes. */
+export function boundsOf ({ gte, lt }: { gte: string, lt: string }): ByteRange {
+  return { gte: keyOfId(gte), lt: keyOfId(lt) }
 }
 
 /** Copies an id before it is kept. A caller's string may be a slice, which keeps a whole request alive. */

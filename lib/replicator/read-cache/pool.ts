@@ -38,10 +38,14 @@ export class CachePool {
     return this.#bytes < NEARLY_EMPTY_SHARE * this.bytesMax && !this.isFull
   }
 
-  /** Records a miss, and returns whether this hash has probably missed before, not long ago. */
-  isRepeatedMiss (hash: number): boolean {
+  /**
+   * Records a miss, and returns whether this hash has probably missed before, not long ago. A miss of many `bytes`
+   * counts as several, so that the pool forgets a scan before it has read as much as the pool holds.
+   */
+  isRepeatedMiss (hash: number, bytes = 0): boolean {
     if (this.#missed.mayHave(hash)) return true
-    if (++this.#misses > this.#missesMax) {
+    this.#misses += Math.max(1, bytes / BYTES_PER_MISS)
+    if (this.#misses > this.#missesMax) {
       this.#misses = 0
       this.#missed.clear()
     }

@@ -1,11 +1,9 @@
 import type { Data, Format } from '../../database/private-api.ts'
 import type { Changes, ItemTable } from './item.ts'
-import { heapBytesOf, isLossless, Item, LOADING } from './item.ts'
+import { heapBytesOf, isLossless, Item, LOADING, VALUE_LENGTH_MAX } from './item.ts'
 import { copyId, idOf } from './keys.ts'
 import type { CachePool } from './pool.ts'
 
-/** Longer values are not cached. */
-const VALUE_LENGTH_MAX = 16 * 1024
 /** The heap that a value takes besides its characters and those of its key. */
 const OVERHEAD_BYTES = 208
 /** V8 rehashes a `Map` in one step, which for a million items can outlast a lease. So the items are spread. */
@@ -80,7 +78,7 @@ export class ValueTable implements ItemTable {
     if (item.isDropped) return
     this.#shardOf(item.hash).delete(item.hash)
     this.#pool.remove(item)
-    // A join, or a write in flight, may still list the item.
+    // An entry of a span, or a write in flight, may still list the item.
     item.id = ''
     item.text = undefined
   }

@@ -3,6 +3,54 @@ import type { Mutant } from './index.ts'
 const FOLDER = 'lib/replicator/read-cache'
 const MODEL = 'test/unit/replicator/read-cache/model.test.ts'
 const NODES = 'test/unit/replicator/read-cache/cache.test.ts'
+const SPANS = 'test/unit/replicator/read-cache/spans.test.ts'
+
+const inModel = (name: string, file: string, find: string, replace: string): Mutant =>
+  ({ name: `read cache: ${name}`, file: `${FOLDER}/${file}.ts`, find, replace, test: MODEL })
+
+/** One or more for each rule under "Spans" in `spec/read-cache.md` that guards a result. */
+const spanMutants: readonly Mutant[] = [
+  // A span holds every key between its bounds.
+  inModel('a full result covers its whole range', 'span-loader', 'entries.length === query.limit ? entries.at(-1) : undefined', 'entries[-1]'),
+  inModel('a span leaves out a loaded key that it cannot hold', 'span-loader', 'if (!isCacheableKey(key)) return -1', 'if (!isCacheableKey(key)) continue'),
+  inModel('a span leaves out a written key that it cannot hold', 'span-table', 'if (!isCacheableKey(text)) return this.drop(span)', 'if (!isCacheableKey(text)) return'),
+  inModel('a read steps over a gap between spans', 'span-table', 'if (hasGap) return false', ''),
+  inModel('an entry without its value is returned', 'range-reads', 'value?.length ?? Infinity', 'value?.length ?? 0'),
+  inModel('a count includes the excepted keys', 'span-table', 'count -= Math.max(0,', 'count -= Math.min(0,'),
+  // Only a complete read is kept.
+  inModel('a read that stopped early is kept', 'span-loader', 'progress.isComplete && entries.length === progress.count', 'entries.length === progress.count'),
+  inModel('a read that its caller has cut is kept', 'span-loader', 'progress.isComplete && entries.length === progress.count', 'progress.isComplete'),
+  inModel('a read at its limit counts as checked', 'checked-iterator', '(await _nextv.call(inner, 1, options)).length === 0', 'true'),
+  // Writes leave holes.
+  inModel('a load ignores the writes that overtook it', 'span-loader', 'gte = successorOf(hole)', ''),
+  inModel('a load ignores the writes in flight at its start', 'recent-writes', 'this.#inFlight.values().next().value ?? this.#end', 'this.#end'),
+  inModel('a load is kept after the ring has overflowed', 'recent-writes', 'if (this.#end - mark > KEYS_MAX) return null', ''),
+  inModel('a load is kept although the ring lacks a key', 'recent-writes', 'if (mark < this.#completeFrom) return null', ''),
+  inModel('a load is kept across a reset', 'span-loader', 'this.#recent.forget()', ''),
+  // Splits and merges.
+  inModel('the upper half of a split span shows a write early', 'span-table', 'if (Array.isArray(span.awaits)) upper.claim(span.awaits)', ''),
+  inModel('a merge shows a write early', 'span-table', 'if (span.awaits !== null) return false', ''),
+  // The pool may drop any span.
+  inModel(
+    'a split keeps an index across an eviction', 'span-table',
+    'this.#resize(span, sizeOf(span))\n    this.#insert(upper)',
+    'const at = this.#indexOf(middle)\n    this.#resize(span, sizeOf(span))\n    this.#pool.add(upper, sizeOf(upper))\n    this.#sorted.splice(at, 0, upper)'
+  ),
+  // The read beyond a bound.
+  inModel('the span beyond a bound includes the next key', 'span-loader', 'copyId(next.slice(0, KEY_LENGTH_MAX))', 'successorOf(next)'),
+  // Joins.
+  inModel('rows are joined a step after their entries', 'range-reads', 'const rowsWait =', 'await this.#pacer.resolve(await this.#getRows([], query))\n    const rowsWait ='),
+  inModel("an entry's pointer is followed under another prefix", 'joins', 'rowPrefixLength === prefix.length && row.id.startsWith(prefix)', 'true'),
+  inModel('a pass outlasts a change of the first key', 'joins', 'items?.[0].since ?? 0', '0'),
+  inModel('a pass counts for another test', 'joins', 'entry.passedTest === test.name', 'entry.passedTest !== null'),
+  {
+    name: 'read cache: a read with a byte limit loads all its rows',
+    file: `${FOLDER}/range-reads.ts`,
+    find: 'query.byteLimit === undefined ? await this.#getRows(entries, query) : undefined',
+    replace: 'await this.#getRows(entries, query)',
+    test: SPANS
+  }
+]
 
 export const readCacheMutants: readonly Mutant[] = [
   {
@@ -21,23 +69,23 @@ export const readCacheMutants: readonly Mutant[] = [
   },
   {
     name: 'read cache: a page ignores pending writes',
-    file: `${FOLDER}/read-cache.ts`,
-    find: 'gate.passes ? null : gate.waitForRange(boundsOf(query))',
+    file: `${FOLDER}/range-reads.ts`,
+    find: 'gate.passes ? null : gate.waitForRange(boundsOf(ids))',
     replace: 'null',
     test: NODES
   },
   {
     name: "read cache: a page ignores its rows' pending writes",
-    file: `${FOLDER}/read-cache.ts`,
-    find: 'gate.passes ? null : gate.waitForKeys(join.items.map(({ id }) => keyOfId(id)))',
+    file: `${FOLDER}/range-reads.ts`,
+    find: 'gate.passes ? null : gate.waitForKeys(items.map(({ id }) => keyOfId(id)))',
     replace: 'null',
     test: NODES
   },
   {
     name: 'read cache: a changed row counts as checked',
     file: `${FOLDER}/joins.ts`,
-    find: ' && item.since <= version',
-    replace: '',
+    find: 'Math.max(firstSince, row?.since ?? 0)',
+    replace: 'firstSince',
     test: NODES
   },
   {
@@ -49,23 +97,16 @@ export const readCacheMutants: readonly Mutant[] = [
   },
   {
     name: 'read cache: an old snapshot gets a newer value',
-    file: `${FOLDER}/read-cache.ts`,
-    find: ' || item.since > version',
+    file: `${FOLDER}/item.ts`,
+    find: ' && this.since <= version',
     replace: '',
     test: MODEL
   },
   {
     name: 'read cache: a write leaves a range unchanged',
-    file: `${FOLDER}/read-cache.ts`,
-    find: 'this.#ranges.onWrite(changes, key, value)',
+    file: `${FOLDER}/span-loader.ts`,
+    find: 'this.#spans.onWrite(changes, id, key, value)',
     replace: '',
-    test: MODEL
-  },
-  {
-    name: 'read cache: a range is added during a write',
-    file: `${FOLDER}/read-cache.ts`,
-    find: 'found === undefined && this.#writesInFlight === 0',
-    replace: 'found === undefined',
     test: MODEL
   },
   {
@@ -75,11 +116,5 @@ export const readCacheMutants: readonly Mutant[] = [
     replace: '',
     test: MODEL
   },
-  {
-    name: 'read cache: a full range stays after a deletion',
-    file: `${FOLDER}/ranges.ts`,
-    find: 'entries.length < query.limit ? entries.toSpliced(at, 1) : null',
-    replace: 'entries.toSpliced(at, 1)',
-    test: MODEL
-  }
+  ...spanMutants
 ]

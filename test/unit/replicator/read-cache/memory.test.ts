@@ -76,6 +76,26 @@ test('read cache: many pages', { timeout }, async t => {
   })
 })
 
+for (const rows of [0, 1, 3]) {
+  test(`read cache: its estimate holds for pages of ${rows} rows`, { timeout }, async t => {
+    const { db, replicator } = await oneNode(t, { cacheBytes })
+    const users = table(replicator, 'users', { key: ['id'], indexes: { byName: ['name'] } })
+    await users.ready()
+    const names = times(rows === 0 ? 10_000 : 5000 / rows, i => `name${i}`)
+    await users.putMany(names.flatMap(name => times(rows, i => ({ id: `${name}/${i}`, name }))))
+    for (let at = 0; at < names.length; at += 100) {
+      const some = names.slice(at, at + 100)
+      for (let round = 0; round < 3; round++) await Promise.all(some.map(name => users.find('byName', { eq: [name] })))
+    }
+    const full = heapBytes()
+    const { bytes } = replicator.stats().cache!
+    await db.close()
+    const held = full - heapBytes()
+    t.ok(bytes > 0.8 * cacheBytes, 'the cache is full')
+    t.ok(held < 1.2 * bytes, `it reports ${bytes >> 10} KiB, and holds ${held >> 10} KiB`)
+  })
+}
+
 test('read cache: iterate() still holds only a few large rows at a time', { timeout }, async t => {
   const { replicator } = await oneNode(t, { cacheBytes })
   const declare = () => table(replicator, 'files', { key: ['id'], indexes: { byUser: ['user', 'id'] } })

@@ -2,16 +2,20 @@
 import { isDeepStrictEqual } from 'node:util'
 import test from 'tape'
 import type { PointApi } from '../../../../lib/database/point-reads.ts'
-import type { RangeQuery } from '../../../../lib/database/store-cache.ts'
+import type { ByteLimit, EntryTest, RangeQuery } from '../../../../lib/database/store-cache.ts'
 import { hashOfId } from '../../../../lib/replicator/read-cache/keys.ts'
 import { CachePool } from '../../../../lib/replicator/read-cache/pool.ts'
 import { NodeReadCache } from '../../../../lib/replicator/read-cache/read-cache.ts'
 import { Random } from '../../../support/check/random.ts'
 import { hasDefaultSeeds } from '../../../support/seeds.ts'
 import { searchSeeds } from '../../../support/tier.ts'
+import type { ModelEntry } from './model-iterator.ts'
+import { ModelIterator } from './model-iterator.ts'
 
 const timeout = 120_000
-const STEPS = 1500
+const STEPS = 2500
+/** More than the cache remembers. */
+const FILLERS = Array.from({ length: 2100 }, (_, i) => Buffer.from(`~${i}`))
 
 /** Two keys with one hash. */
 const TWINS = (() => {
@@ -24,22 +28,41 @@ const TWINS = (() => {
   }
 })()
 /** JavaScript sorts the last two differently than their bytes. */
-const KEYS = ['a1', 'a2', 'a3', 'a4', ...TWINS, 'c', 'cé', 'c\uff00', 'c😀']
-const BOUNDS = [['a', 'b'], ['a2', 'a4'], ['b', 'c'], ['c', 'd']] as const
+const KEYS = ['a1', 'a2', 'a2\0', 'a3', 'a4', ...TWINS, 'c', 'ca1', 'ca3', 'cé', 'c\uff00', 'c😀']
+/** A span cannot hold these: one is too long, and the other reads like bytes that are not UTF-8. */
+const ODD_KEYS = ['a3'.padEnd(1100, '.'), 'c\ufffd']
+const BOUNDS = ['', 'a', 'a15', 'a5', 'b', 'cb', 'd', 'e', 'f', ...KEYS]
+const WHOLE = { gte: '', lt: 'd' }
 
 type State = ReadonlyMap<string, Buffer>
 type Options = { valueEncoding: 'utf8' | 'buffer', snapshot?: { state: State } }
+type Bounds = { gte: string | Uint8Array, lt: string | Uint8Array }
 
-const compare = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b))
+const compare = (a: string | Uint8Array, b: string | Uint8Array): number => Buffer.compare(Buffer.from(a), Buffer.from(b))
 
 function valueIn (state: State, key: string | Buffer, { valueEncoding }: Options) {
   const value = state.get(String(key))
   return value && (valueEncoding === 'utf8' ? value.toString() : Buffer.from(value))
 }
 
-function rangeIn (state: State, { gte, lt, reverse, limit }: RangeQuery) {
+function rangeIn (state: State, { gte, lt }: Bounds, reverse = false): Array<[string, string]> {
   const keys = [...state.keys()].filter(key => compare(key, gte) >= 0 && compare(key, lt) < 0).sort(compare)
-  return (reverse ? keys.reverse() : keys).slice(0, limit).map(key => [key, String(state.get(key))])
+  return (reverse ? keys.reverse() : keys).map(key => [key, String(state.get(key))])
+}
+
+/** A test that about one entry in eight fails, and whose result changes with each of its inputs. */
+function verdictOf (name: string, ...texts: Array<string | undefined>): boolean {
+  return hashOfId(name + texts.map(text => text?.slice(0, 20)).join()) % 8 !== 0
+}
+
+/** Keeps only the first two entries, whether or not it has read more. */
+const TWO_ENTRIES: ByteLimit = {
+  bytesMax: 100,
+  async read (iterator) {
+    const entries = await iterator.nextv(4)
+    if (entries.length > 2) return { entries: entries.slice(0, 2), isCut: true }
+    return { entries, isCut: entries.length > 0 && (await iterator.nextv(1)).length > 0 }
+  }
 }
 
 class Model {
@@ -52,20 +75,18 @@ class Model {
   /** The calls in flight. */
   readonly #calls: Array<Generator<void>> = []
   readonly #snapshots: Array<{ state: State }> = []
-  readonly #queries: RangeQuery[]
-  /** The first result that had each memo. */
-  readonly #memos = new Map<object, unknown>()
+  /** Whether most values are so large that a write splits a span. */
+  readonly #hasLargeValues: boolean
+  /** Whether the next iterator skips a table. */
+  #skips = false
   #serial = 0
 
   constructor (random: Random, pool: CachePool) {
     this.#random = random
-    this.#queries = BOUNDS.map(([gte, lt]) => ({ gte, lt, reverse: random.next() < 0.5, limit: random.integer(1, 5) }))
+    this.#hasLargeValues = pool.bytesMax > 200_000
     const getMany = (keys: string[], options: Options): unknown => this.#points._getMany(keys, options)
     this.cache = new NodeReadCache({ status: 'open', getMany } as never, pool, { now: () => 0, nextTurn () {} })
-    const iterate = ({ gte, lt }: { gte: Uint8Array, lt: Uint8Array }, options: RangeQuery) => {
-      const entries = rangeIn(this.#state, { ...options, gte: String(Buffer.from(gte)), lt: String(Buffer.from(lt)) })
-      return { all: () => this.#later(() => entries) }
-    }
+    const iterate = this.#iterate.bind(this)
     // As in LevelDB, only a read of one key may see a later state than that of its call.
     this.#points = this.cache.attach({ gate: { passes: true }, store: { iterate }, hasPlainReads: () => true } as never, {
       _get: (key: string, options: Options) => this.#later(() => valueIn(options.snapshot?.state ?? this.#state, key, options)),
@@ -81,13 +102,22 @@ class Model {
 
   step (writeShare: number): void {
     const random = this.#random
-    if (this.#calls.length > 0 && random.next() < 0.65) {
+    if (this.#calls.length > 0 && random.next() < 0.75) {
       const at = random.integer(0, this.#calls.length - 1)
       if (this.#calls[at]!.next().done) this.#calls.splice(at, 1)
     } else if (random.next() < writeShare) this.#calls.push(this.#write())
     else if (random.next() < 0.05) this.#takeSnapshot()
     else if (random.next() < 0.003) this.cache.reset(true)
     else this.#read()
+  }
+
+  #iterate (bounds: Bounds, options: RangeQuery & { keyEncoding?: string }, hasValues: boolean): ModelIterator {
+    const random = this.#random
+    const entries = rangeIn(this.#state, bounds, options.reverse).map(([key, value]): ModelEntry =>
+      [options.keyEncoding === 'utf8' ? key : Buffer.from(key), hasValues ? value : undefined])
+    const hasSkipped = this.#skips || (options.keyEncoding === undefined && random.next() < 0.1)
+    if (hasSkipped) entries.shift()
+    return new ModelIterator({ entries, limit: options.limit, hasSkipped, random, later: step => this.#later(step) })
   }
 
   #later<Result> (read: () => Result): Promise<Result> {
@@ -105,11 +135,15 @@ class Model {
   * #write (): Generator<void> {
     const random = this.#random
     const write = this.cache.beginWrite()
-    const operations = Array.from({ length: random.integer(1, 3) }, () => [random.pick(KEYS), this.#value()] as const)
+    const operation = () => random.next() < 0.03
+      ? [random.pick(ODD_KEYS), random.next() < 0.3 ? Buffer.from('odd') : null] as const
+      : [random.pick(KEYS), this.#value()] as const
+    const operations = Array.from({ length: random.integer(1, this.#hasLargeValues ? 8 : 3) }, operation)
     for (const [key, value] of operations) {
       write.add(Buffer.from(key), value)
       yield
     }
+    if (random.next() < 0.05) for (const key of FILLERS) write.add(key, null)
     // A failed write may have reached the store.
     const fails = random.next() < 0.1
     if (!fails || random.next() < 0.5) {
@@ -125,6 +159,7 @@ class Model {
   }
 
   #value (): Buffer | null {
+    if (this.#hasLargeValues && this.#random.next() < 0.9) return Buffer.from(`${this.#serial++}é`.padEnd(16_000))
     if (this.#random.next() < 0.25) return null
     // Like an index entry, this value points to another key.
     if (this.#random.next() < 0.4) return Buffer.from(this.#random.pick(KEYS))
@@ -146,35 +181,67 @@ class Model {
     const keys = Array.from({ length: random.integer(1, 3) }, () => random.pick(KEYS))
     const given = keys.map(key => random.next() < 0.3 ? Buffer.from(key) : key)
     const [state, first] = [options.snapshot?.state ?? this.#state, this.#states.length - 1]
-    const check = (what: string, read: Promise<unknown>, allowed: () => unknown[]): void => {
-      read.then(result => {
-        if (allowed().some(each => isDeepStrictEqual(each, result))) return
-        this.faults.push(`${what} gives ${String(result).slice(0, 80)}`)
-      }, (error: Error) => { if (error.message !== 'planned') this.faults.push(error.stack!) })
-    }
-    const kind = random.pick(['get', 'getMany', 'range', 'rows'])
+    const kind = random.pick(['get', 'getMany', 'range', 'rows', 'rows', 'count'] as const)
     if (kind === 'get') {
       const states = () => options.snapshot ? [state] : this.#states.slice(first)
-      check(`get of ${keys[0]}`, this.#points._get(given[0]!, options), () => states().map(each => valueIn(each, keys[0]!, options)))
+      const allowed = () => states().map(each => valueIn(each, keys[0]!, options))
+      this.#check(`get of ${keys[0]}`, this.#points._get(given[0]!, options), allowed)
     } else if (kind === 'getMany') {
-      check(`getMany of ${keys}`, this.#points._getMany(given, options), () => [keys.map(key => valueIn(state, key, options))])
-    } else if (kind === 'rows') {
-      const query = { ...random.pick(this.#queries), first: random.pick(['c', 'c', 'cé']), prefix: random.pick(['', '', 'c']) }
-      const entries = rangeIn(this.#states[first]!, query)
-      const rowKeys = [query.first, ...entries.map(([, key]) => query.prefix + key)]
-      const read = this.cache.readRows(query).then(result => {
-        const { memo, ...rows } = result!
-        if (!isDeepStrictEqual(this.#memos.getOrInsert(memo, rows), rows)) this.faults.push('different rows share a memo')
-        return rows
-      })
-      check(`the rows from ${query.gte}`, read, () => this.#states.slice(first).map(each => (
-        { entries, values: rowKeys.map(key => valueIn(each, key, { valueEncoding: 'utf8' })) }
-      )))
+      this.#check(`getMany of ${keys}`, this.#points._getMany(given, options), () => [keys.map(key => valueIn(state, key, options))])
     } else {
-      const usual = random.pick(this.#queries)
-      const query = random.next() < 0.9 ? usual : { ...usual, ...random.pick([{ limit: 2 }, { reverse: true }, { lt: 'd' }]) }
-      check(`the range from ${query.gte}`, this.cache.readRange(query), () => [rangeIn(this.#states[first]!, query)])
+      this.#skips = random.next() < 0.05
+      if (kind === 'count') this.#count(this.#query())
+      else this.#readRange(this.#query(), kind === 'rows')
+      this.#skips = false
     }
+  }
+
+  #query (): RangeQuery {
+    const random = this.#random
+    const [gte, lt] = random.sample(BOUNDS, 2).sort(compare) as [string, string]
+    return { ...random.next() < 0.1 ? WHOLE : { gte, lt }, reverse: random.next() < 0.5, limit: random.pick([1, 2, 3, 5, 100]) }
+  }
+
+  #count (query: RangeQuery): void {
+    const except = this.#random.pick(['a2', 'ca', 'cé', '!'])
+    const keys = rangeIn(this.#state, query).map(([key]) => key)
+    const count = Math.min(query.limit, keys.filter(key => !key.startsWith(except)).length)
+    const mayDecline = keys.slice(0, query.limit).some(key => key.startsWith(except))
+    const allowed = () => mayDecline ? [count, undefined] : [count]
+    this.#check(`the count of ${JSON.stringify(query)}`, this.cache.ranges.count({ ...query, except }), allowed)
+  }
+
+  #readRange (range: RangeQuery, hasRows: boolean): void {
+    const random = this.#random
+    const [state, start] = [this.#state, this.#states.length - 1]
+    const first = random.pick(['c', 'c', 'c', 'cé'])
+    const prefix = random.pick(['', '', '', 'c', 'a'])
+    const name = hasRows ? first : 'no rows'
+    const firstValue = hasRows ? valueIn(state, first, { valueEncoding: 'utf8' }) as string : undefined
+    const test: EntryTest = { name, passes: (...texts) => verdictOf(name, firstValue, ...texts) }
+    const byteLimit = random.next() < 0.3 ? TWO_ENTRIES : undefined
+    const query = { ...range, first, prefix, byteLimit, test: random.next() < 0.8 ? test : undefined }
+    const all = rangeIn(state, range, range.reverse).slice(0, range.limit)
+    const read = hasRows ? this.cache.ranges.readRows(query) : this.cache.ranges.read(query)
+    this.#check(`the range ${JSON.stringify(query)}`, read.then(result => {
+      const { entries, isCut, hasPassed, values } = result as Awaited<ReturnType<NodeReadCache['ranges']['readRows']>> & {}
+      if (!isDeepStrictEqual(entries, isCut ? all.slice(0, entries.length) : all)) return entries
+      const passes = entries.every(([key, value], i) => verdictOf(name, values?.[0], key, value, values?.[i + 1]))
+      if (hasPassed && !passes) return 'a pass of entries that fail'
+      if (values === undefined) return hasRows && byteLimit === undefined ? 'no rows' : 'right'
+      const rowKeys = [first, ...entries.map(([, key]) => prefix + key)]
+      const rowsIn = (each: State) => rowKeys.map(key => valueIn(each, key, { valueEncoding: 'utf8' }))
+      return this.#states.slice(start).some(each => isDeepStrictEqual(rowsIn(each), values)) ? 'right' : values
+    }), () => ['right'])
+  }
+
+  /** A read that has skipped a table may be wrong, as that of a plain iterator would be. Later reads must be right. */
+  #check (what: string, read: Promise<unknown>, allowed: () => unknown[]): void {
+    const hasSkipped = this.#skips
+    read.then(result => {
+      if (hasSkipped || allowed().some(each => isDeepStrictEqual(each, result))) return
+      this.faults.push(`${what} gives ${String(result).slice(0, 80)}`)
+    }, (error: Error) => { if (error.message !== 'planned') this.faults.push(error.stack!) })
   }
 }
 
@@ -182,14 +249,14 @@ test('read cache: whatever the order of reads and writes, it shows what the stor
   let hits = 0
   for (const seed of searchSeeds(90, 3)) {
     const random = new Random(seed)
-    const pool = new CachePool(random.pick([1500, 5000, 100_000, 100_000]))
+    const pool = new CachePool(random.pick([1500, 5000, 12_000, 100_000, 100_000, 4_000_000]))
     const models = Array.from({ length: random.pick([1, 1, 2]) }, () => new Model(random, pool))
     const writeShare = random.pick([0.03, 0.1, 0.3])
     const bytes = (): number => models.reduce((sum, { cache }) => sum + cache.stats!.bytes, 0)
     let most = 0
     for (let step = 0; step < STEPS; step++) {
       random.pick(models).step(writeShare)
-      for (let i = 0; i < 4; i++) await null
+      for (let i = 0; i < 12; i++) await null
       most = Math.max(most, bytes())
     }
     t.deepEqual(models.flatMap(({ faults }) => faults).slice(0, 3), [], `seed ${seed}: each read is right`)
