@@ -61,6 +61,7 @@ export class BulkWrite {
   readonly #options: BulkOptions
   /** The number of rows that are committed. */
   #done = 0
+  /** The number of rows that the query has matched, whether or not they have changed. */
   #matched = 0
   /**
    * Whether no piece has committed yet. Only the first one needs `declareWrite()`: afterwards, an observer has all
@@ -74,9 +75,6 @@ export class BulkWrite {
     this.#writer = writer
     this.#options = options
   }
-
-  /** The number of rows that the query has matched, whether or not they have changed. */
-  get matched (): number { return this.#matched }
 
   /** Reads and validates the next rows while a piece commits. With a slow source, it commits partial pieces. */
   async put<Input> (
@@ -240,7 +238,6 @@ export class BulkWrite {
         if (rows.size === most) break
         assertAtomic(rows.set(key, { size: text.length, hash: hashOf(text) }).size)
       }
-      this.#matched = rows.size
       return rows
     }
     // Queues all writes immediately, but reads only `READ_BYTES` of rows at a time.

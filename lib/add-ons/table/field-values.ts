@@ -5,22 +5,28 @@
 import { quoted } from '../../base/quoted.ts'
 import type { Declaration } from './definitions.ts'
 import { invalidField, invalidKey } from './errors.ts'
-import { fixedTimeLength, hasOnlyFormat, indexedFields, OTHER_FORM, timeFields } from './indexed-times.ts'
+import {
+  fixedTimeLength, hasOnlyDaysOrTimes, hasOnlyFormat, indexedFields, OTHER_FORM, timeFields
+} from './indexed-times.ts'
 import { mapValuesAt } from './json.ts'
 import type { IndexShape, Row } from './keys.ts'
-import { foldCase } from './row-entries.ts'
+import { encodeGivenKey } from './query.ts'
+import { cached } from './schema/cached.ts'
 import { describeRows } from './schema/describe.ts'
 import type { Description } from './schema/description.ts'
 import { readDescription } from './schema/description.ts'
 import { typesOfField } from './schema/field-types.ts'
-import { fixedTimesSchemaOf } from './schema/libraries.ts'
-import { normalizersOf } from './schema/normalizers.ts'
-import { FINER_DIGITS_REFUSAL, hasFinerDigits, normalTimeOf, periodOf, TIME_EXAMPLE, withLength } from './times.ts'
+import { fixedTimeKeywords, fixedTimesSchemaOf } from './schema/libraries.ts'
+import { outlineOf } from './schema/outline.ts'
+import {
+  FINER_DIGITS_REFUSAL, hasFinerDigits, normalTimeOf, periodOf, sortsAmongTimes, TIME_EXAMPLE, withLength
+} from './times.ts'
 
 const ZONED = /[T ]\d\d[\d:.,]* ?(?:Z|UTC|[+-]\d\d)/i
 /** From the year 10000 on, an ISO string begins with `+`, and sorts before all others. */
 const AFTER_9999 = /^\+\d{6}-/
 const END_OF_9999 = '9999-12-31T24'
+const DAY_EXAMPLE = '2026-01-31'
 
 /** A key field or an indexed field. */
 interface Field {
@@ -32,6 +38,8 @@ interface Field {
   readonly timeLength: number | undefined
   /** Whether the description declares it as a day, such as `2026-01-31`. */
   readonly isDay: boolean
+  /** Whether all its text is declared as days, or as times. */
+  readonly isCalendar: boolean
   /** Whether it is in the key or in a unique index. */
   readonly isUnique: boolean
   /** The types that the schema allows; undefined if no schema says. */
@@ -55,10 +63,15 @@ function isOtherForm (json: unknown): json is string {
   return typeof json === 'string' && OTHER_FORM.test(json)
 }
 
-/** Why the JSON of a Temporal object would sort wrongly. Tags identify the classes, which a browser may lack. */
-function temporalFault (value: unknown, isTime: boolean): string | undefined {
+/** Tags identify the classes of Temporal, which a browser may lack. */
+function tagOf (value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return undefined
-  const tag = (value as { [Symbol.toStringTag]?: unknown })[Symbol.toStringTag]
+  return (value as { [Symbol.toStringTag]?: unknown })[Symbol.toStringTag]
+}
+
+/** Why the JSON of a Temporal object would sort wrongly. */
+function temporalFault (value: unknown, isTime: boolean): string | undefined {
+  const tag = tagOf(value)
   if (tag === 'Temporal.Duration') return `A ${tag} would sort wrongly: pass a number, such as its total('seconds')`
   if (tag !== 'Temporal.ZonedDateTime' && (tag !== 'Temporal.Instant' || isTime)) return undefined
   return `A ${tag} would sort wrongly here: pass new Date(value.epochMilliseconds). See docs/tables.md#times`
@@ -84,9 +97,12 @@ export class FieldValues {
   }
 
   /** The stored form of a value in a key or a query. `name` is undefined for the key of a table without key fields. */
-  inQuery (name: string | undefined, value: unknown): unknown {
+  inQuery (name: string | undefined, given: unknown): unknown {
     const { isTime = false, isDay, timeLength, types } = this.#fieldsOf().find(field => field.name === name) ?? {}
-    const fault = temporalFault(value, isTime || timeLength !== undefined)
+    const holdsTimes = isTime || timeLength !== undefined
+    const isZoned = holdsTimes && tagOf(given) === 'Temporal.ZonedDateTime'
+    const value = isZoned ? (given as Temporal.ZonedDateTime).toInstant() : given
+    const fault = temporalFault(value, holdsTimes)
     if (fault !== undefined) throw invalidKey(fault)
     const sought = timeLength === undefined ? storedValueOf(value, isTime) : withLength(jsonOf(value), timeLength)
     if (isTime && sought === value && isOtherForm(sought) && ZONED.test(sought)) {
@@ -94,40 +110,33 @@ export class FieldValues {
     }
     if (isDay === true && sought !== value && periodOf(sought)?.unit === 'time') {
       throw invalidKey(`The field ${quoted(`${name}`)} holds days, and the day of a time depends on the zone: pass ` +
-        "text such as '2026-01-31'")
+        `text such as '${DAY_EXAMPLE}'`)
     }
     const type = typeof sought
     if (types === undefined || types.includes(type) || type === 'object' || type === 'undefined') return sought
-    const given = value instanceof Date ? 'Date' : type
-    throw invalidKey(`The field ${quoted(`${name}`)} holds a ${types.join(' or a ')}, not a ${given}: convert the ` +
+    const kind = value instanceof Date ? 'Date' : type
+    throw invalidKey(`The field ${quoted(`${name}`)} holds a ${types.join(' or a ')}, not a ${kind}: convert the ` +
       'value. To reach old rows of another type, use a table object without a schema')
   }
 
-  /** Like `inQuery()`, but a time after the year 9999 becomes a bound above all earlier times. */
-  inBound (name: string | undefined, value: unknown): unknown {
-    const sought = this.inQuery(name, value)
-    return sought !== value && typeof sought === 'string' && AFTER_9999.test(sought) ? END_OF_9999 : sought
+  /** The encoded key for these values of the key's fields, or its prefix if some are missing. */
+  encodeKey (values: readonly unknown[]): string {
+    const fields = this.#declared.key
+    return encodeGivenKey(fields, values.map((value, i) => this.inQuery(fields?.[i], value)))
   }
 
   /**
-   * Call this when a key or `eq` has found nothing. It throws if the schema would have stored a value differently, so
-   * that its row may exist. It converts nothing, since the data tools and older schemas store such values as given.
+   * Like `inQuery()`, but a time after the year 9999 becomes a bound above all earlier times, and text that would sort
+   * wrongly among times or days is refused.
    */
-  assertNormalized (indexName: string, given: unknown): void {
-    const { schema, key, indexes, stamps = [] } = this.#declared
-    if (schema === undefined) return
-    const index = indexes.find(({ name }) => name === indexName)
-    const fields = index?.fields ?? key ?? []
-    for (const [i, value] of [given].flat().entries()) {
-      const name = fields[i]
-      if (typeof value !== 'string' || name === undefined) continue
-      const isStamp = stamps.some(stamp => `${name}.`.startsWith(`${stamp}.`))
-      const steps = isStamp ? [] : normalizersOf(schema, name.split('.'))
-      const stored = steps.reduce((text, step) => step(text), value)
-      if (stored === value || this.#valueIn(index, name, stored) === this.#valueIn(index, name, value)) continue
-      throw invalidKey(`The schema would change this value of ${quoted(name)}, so its row would be missed: trim or ` +
-        'lowercase it as the schema does. See docs/tables.md#rules')
-    }
+  inBound (name: string | undefined, value: unknown): unknown {
+    const bound = this.inQuery(name, value)
+    if (typeof bound !== 'string') return bound
+    if (bound !== value && AFTER_9999.test(bound)) return END_OF_9999
+    const { isCalendar = false, isDay = false } = this.#fieldsOf().find(field => field.name === name) ?? {}
+    if (!isCalendar || sortsAmongTimes(isDay ? bound.slice(0, DAY_EXAMPLE.length) : bound)) return bound
+    const examples = isDay ? DAY_EXAMPLE : `${DAY_EXAMPLE} or ${TIME_EXAMPLE}, or pass a Date`
+    throw invalidKey(`The bound ${quoted(bound)} would sort wrongly in ${quoted(`${name}`)}: write it like ${examples}`)
   }
 
   /** A schema's output with its times in their stored form, as far as `inRow()` would accept them. It never throws. */
@@ -182,31 +191,31 @@ export class FieldValues {
     }
   }
 
-  #valueIn (index: IndexShape | undefined, name: string, text: string): unknown {
-    const sought = this.inQuery(name, text)
-    return index === undefined ? sought : foldCase(index, name, sought)
-  }
-
   #fieldsOf (indexes: readonly IndexShape[] = this.#declared.indexes): Field[] {
     const known = this.#fieldsByIndexes.get(indexes)
     if (known !== undefined) return known
     const { key, jsonSchema } = this.#declared
     const names = indexedFields(key, indexes)
-    const { description, fixedTimes }: Descriptions = names.length === 0 ? {} : descriptionsOf(this.#declared)
+    const { description, fixedTimes } = descriptionsOf(this.#declared, names)
     const times = timeFields(description, names)
     const unique = indexedFields(key, indexes.filter(index => index.unique))
     // A stored index that the program does not declare must not fail its writes.
     const isQueried = indexes === this.#declared.indexes
-    const fields = names.map(name => ({
-      name,
-      path: name.split('.'),
-      isTime: times.includes(name),
-      timeLength: isQueried && !times.includes(name) ? fixedTimes && fixedTimeLength(fixedTimes, name) : undefined,
-      isDay: description !== undefined && hasOnlyFormat(description, name, 'date'),
-      isUnique: unique.includes(name),
-      // The option `jsonSchema` does not bind a program's writes.
-      types: description === undefined || jsonSchema !== undefined ? undefined : typesOfField(description, name)
-    }))
+    const fields = names.map((name): Field => {
+      const isTime = times.includes(name)
+      const timeLength = isQueried && !isTime ? fixedTimes && fixedTimeLength(fixedTimes, name) : undefined
+      return {
+        name,
+        path: name.split('.'),
+        isTime,
+        timeLength,
+        isDay: description !== undefined && hasOnlyFormat(description, name, 'date'),
+        isCalendar: timeLength !== undefined || (description !== undefined && hasOnlyDaysOrTimes(description, name)),
+        isUnique: unique.includes(name),
+        // The option `jsonSchema` does not bind a program's writes.
+        types: description === undefined || jsonSchema !== undefined ? undefined : typesOfField(description, name)
+      }
+    })
     this.#fieldsByIndexes.set(indexes, fields)
     return fields
   }
@@ -224,20 +233,26 @@ interface Descriptions {
 
 /** The descriptions by their schema, because a program may declare a table for each request. */
 const descriptions = new WeakMap<object, Descriptions>()
+/** The outlines by their schema and fields, for the same reason. */
+const outlines = new WeakMap<object, Map<string, Descriptions>>()
 
-function descriptionsOf (declared: Declaration): Descriptions {
+/** The descriptions of the rows, or else the outlines of these fields. */
+function descriptionsOf (declared: Declaration, fields: readonly string[]): Descriptions {
   const { schema, jsonSchema } = declared
   const source = jsonSchema ?? schema
-  if (source === undefined) return {}
-  const known = descriptions.get(source)
-  if (known !== undefined) return known
-  const fixed = jsonSchema === undefined && schema !== undefined ? fixedTimesSchemaOf(schema) : undefined
-  const found = {
-    description: readDescription(textOrNone(declared)),
-    fixedTimes: fixed && readDescription(textOrNone({ ...declared, jsonSchema: fixed }))
-  }
-  descriptions.set(source, found)
-  return found
+  if (source === undefined || fields.length === 0) return {}
+  const described = cached(descriptions, source, () => {
+    const fixed = jsonSchema === undefined && schema !== undefined ? fixedTimesSchemaOf(schema) : undefined
+    return {
+      description: readDescription(textOrNone(declared)),
+      fixedTimes: fixed && readDescription(textOrNone({ ...declared, jsonSchema: fixed }))
+    }
+  })
+  if (described.description !== undefined || jsonSchema !== undefined || schema === undefined) return described
+  return cached(cached(outlines, schema, () => new Map()), JSON.stringify(fields), () => ({
+    description: readDescription(outlineOf(schema, fields)),
+    fixedTimes: readDescription(outlineOf(schema, fields, fixedTimeKeywords))
+  }))
 }
 
 /** A schema that cannot be described makes `ready()` reject, and must not fail other calls. */

@@ -5,9 +5,10 @@ import { describeKey, TableError } from './errors.ts'
 import { hasOtherTimeForm, OTHER_FORM, timeFields } from './indexed-times.ts'
 import type { Index } from './keys.ts'
 import { decodeKey, entryPrefix, isRowKey, parseRow, rangeOf } from './keys.ts'
+import { readStoredDescription } from './schema/describe.ts'
 import { DESCRIPTION_LENGTH_MAX, readDescription } from './schema/description.ts'
 import type { KeyRange, TableStorage } from './storage.ts'
-import { DESCRIPTION, rowAt } from './storage.ts'
+import { rowAt } from './storage.ts'
 
 const PAGE_ENTRIES = 1000
 
@@ -38,7 +39,7 @@ export async function describeConverted (
   // Release 2.0.0 looks for exactly the first mark, at the start.
   const uniqueMark = `{${markOf('$comment', unique)}`
   const wholeMark = uniqueMark + markOf('x-comment', plain)
-  const [stored = ''] = await storage.read(undefined, [DESCRIPTION])
+  const stored = await readStoredDescription(storage) ?? ''
   const unsearched = [...stored.startsWith(uniqueMark) ? [] : unique, ...stored.startsWith(wholeMark) ? [] : plain]
   for (const { index, positions } of unsearched) {
     if (index !== undefined) await build(index)

@@ -61,11 +61,20 @@ export function fixedTimesSchemaOf (schema: Schema): object | undefined {
   return jsonSchemaOf(schema, {
     unrepresentable: 'any',
     override ({ zodSchema, jsonSchema }: ZodConversion) {
-      const { precision, offset, local } = datetimeOptionsOf(zodSchema) ?? {}
-      if (typeof precision !== 'number') return
-      const seconds = precision < 0 ? '' : precision === 0 ? ':00' : `:00.${'0'.repeat(precision)}`
-      const maxLength = offset === true ? undefined : `2026-01-31T09:30${seconds}Z`.length
-      Object.assign(jsonSchema, { format: local === true ? undefined : 'date-time', maxLength })
+      Object.assign(jsonSchema, fixedTimeKeywords(datetimeOptionsOf(zodSchema) ?? {}))
     }
   })
+}
+
+/** The keywords that a description has for text with these options of zod's `datetime()`. */
+export function timeKeywords ({ precision, local }: Row): Row {
+  return (precision ?? 3) === 3 && local !== true ? { format: 'date-time' } : {}
+}
+
+/** The same for `fixedTimesSchemaOf()`. */
+export function fixedTimeKeywords ({ precision, offset, local }: Row): Row {
+  if (typeof precision !== 'number') return {}
+  const seconds = precision < 0 ? '' : precision === 0 ? ':00' : `:00.${'0'.repeat(precision)}`
+  const maxLength = offset === true ? undefined : `2026-01-31T09:30${seconds}Z`.length
+  return { format: local === true ? undefined : 'date-time', maxLength }
 }

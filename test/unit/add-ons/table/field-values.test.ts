@@ -4,6 +4,8 @@ import { toStandardJsonSchema } from '@valibot/to-json-schema'
 import test from 'tape'
 import * as v from 'valibot'
 import { z } from 'zod'
+import * as mini from 'zod/mini'
+import * as z3 from 'zod/v3'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { Random } from '../../../../lib/tools/sim/random.ts'
 import { importFromNpm } from '../../../support/from-npm.ts'
@@ -13,8 +15,7 @@ import { errorCode } from '../../../support/toolkit.ts'
 import { caught, clean, ids, onBoth } from './support.ts'
 
 const ARKTYPE = 'arktype@3.0.11'
-const LIBRARIES = ['zod', 'valibot', 'arktype'] as const
-type Library = typeof LIBRARIES[number]
+type Library = 'zod' | 'mini' | 'zod3' | 'valibot' | 'arktype'
 
 interface Kind extends Record<Library, any> {
   /** A value for the model: a number, string, boolean or Instant. */
@@ -23,6 +24,8 @@ interface Kind extends Record<Library, any> {
   inputs?: (value: any, random: Random) => unknown[]
   foreign: unknown[]
   isKey?: boolean
+  /** Whether the schema converts the `inputs`. A bound and a deletion take only the stored value then. */
+  isNormalized?: boolean
 }
 
 const isInstant = (value: unknown): value is Temporal.Instant => value instanceof Temporal.Instant
@@ -49,23 +52,29 @@ const datesOf = (time: Temporal.Instant): Date[] => isFine(time) ? [] : [new Dat
 function spellingsOf (value: unknown, random: Random): unknown[] {
   if (!isInstant(value)) return [value]
   const texts = textsOf(value, random)
-  const zoned = value.toZonedDateTimeISO('Europe/Berlin').toString()
-  return [value, ...texts, zoned, texts[1]!.replace('T', ' '), texts[0]!.toLowerCase(), new Date(value.epochMilliseconds)]
+  const zoned = value.toZonedDateTimeISO('Europe/Berlin')
+  return [value, ...texts, zoned, zoned.toString(), texts[1]!.replace('T', ' '), texts[0]!.toLowerCase(), new Date(value.epochMilliseconds)]
 }
 
 function kindsOf (type: any): Record<string, Kind> {
   const zodText = z.iso.datetime({ offset: true })
+  const miniText = mini.iso.datetime({ offset: true })
+  const zod3Text = z3.string().datetime({ offset: true })
   const valibotText = v.pipe(v.string(), v.isoTimestamp())
   const time = { draw: drawTime, foreign: [1.8e12, true], isKey: true }
+  const normalized = { foreign: [], isKey: true, isNormalized: true }
+  const digitsOf = (text: string) => text.replace(/\D/g, '')
   return {
-    integer: { zod: z.int(), valibot: v.pipe(v.number(), v.integer()), arktype: type('number.integer'), draw: random => random.pick([-10, -9, 0, 7, 9, 10, 2 ** 40]), foreign: ['7', new Date(7)], isKey: true },
-    number: { zod: z.number(), valibot: v.number(), arktype: type('number'), draw: random => random.pick([-1e21, -0.5, 0, 1e-7, 2.5, 10]), foreign: ['2.5', false] },
-    boolean: { zod: z.boolean(), valibot: v.boolean(), arktype: type('boolean'), draw: random => random.chance(0.5), foreign: ['true', 1] },
-    text: { zod: z.string(), valibot: v.string(), arktype: type('string'), draw: random => random.pick(['', '7', '10', 'a/b', '\uFFFD', '😀', '2027-04-06T09:00:00Z', '2027-04-06T11:00:00+02:00']), foreign: [7], isKey: true },
-    timeText: { ...time, zod: zodText, valibot: valibotText, arktype: type('string.date.iso'), inputs: textsOf },
+    integer: { zod: z.int(), mini: mini.int(), zod3: z3.number().int(), valibot: v.pipe(v.number(), v.integer()), arktype: type('number.integer'), draw: random => random.pick([-10, -9, 0, 7, 9, 10, 2 ** 40]), foreign: ['7', new Date(7)], isKey: true },
+    number: { zod: z.number(), mini: mini.number(), zod3: z3.number(), valibot: v.number(), arktype: type('number'), draw: random => random.pick([-1e21, -0.5, 0, 1e-7, 2.5, 10]), foreign: ['2.5', false] },
+    boolean: { zod: z.boolean(), mini: mini.boolean(), zod3: z3.boolean(), valibot: v.boolean(), arktype: type('boolean'), draw: random => random.chance(0.5), foreign: ['true', 1] },
+    text: { zod: z.string(), mini: mini.string(), zod3: z3.string(), valibot: v.string(), arktype: type('string'), draw: random => random.pick(['', '7', '10', 'a/b', '\uFFFD', '😀', '2027-04-06T09:00:00Z', '2027-04-06T11:00:00+02:00']), foreign: [7], isKey: true },
+    timeText: { ...time, zod: zodText, mini: miniText, zod3: zod3Text, valibot: valibotText, arktype: type('string.date.iso'), inputs: textsOf },
     date: {
       ...time,
       zod: z.union([z.date(), zodText]).pipe(z.coerce.date()),
+      mini: mini.pipe(mini.union([mini.date(), miniText]), mini.coerce.date()),
+      zod3: z3.union([z3.date(), zod3Text]).pipe(z3.coerce.date()),
       valibot: v.pipe(v.union([v.date(), valibotText]), v.toDate()),
       arktype: type('Date | string.date.iso.parse'),
       inputs: (value, random) => [...textsOf(value, random), ...datesOf(value)]
@@ -73,28 +82,58 @@ function kindsOf (type: any): Record<string, Kind> {
     instant: {
       ...time,
       zod: z.union([zodText, z.custom(isInstant)]),
+      mini: mini.union([miniText, mini.custom(isInstant)]),
+      zod3: z3.union([zod3Text, z3.custom(isInstant)]),
       valibot: v.union([valibotText, v.custom(isInstant)]),
       arktype: type('string.date.iso').or(type.instanceOf(Temporal.Instant)),
       inputs: (value, random) => [value, ...textsOf(value, random)],
       foreign: []
+    },
+    address: {
+      ...normalized,
+      zod: z.string().trim().toLowerCase().pipe(z.email()),
+      mini: mini.string().check(mini.trim(), mini.toLowerCase()),
+      zod3: z3.string().trim().toLowerCase().email(),
+      valibot: v.pipe(v.string(), v.trim(), v.toLowerCase(), v.email()),
+      arktype: type('string.trim |> string.lower'),
+      draw: random => `${random.pick(['ann', 'ann.b', 'bob', 'zoe'])}@example.org`,
+      inputs: value => [value, `${value} `, ` ${value.toUpperCase()}`, value.replace('e', 'E')]
+    },
+    phone: {
+      ...normalized,
+      zod: z.string().transform(digitsOf),
+      mini: mini.pipe(mini.transform(digitsOf), mini.string()),
+      zod3: z3.string().transform(digitsOf),
+      valibot: v.pipe(v.string(), v.transform(digitsOf)),
+      arktype: type('string').pipe(digitsOf),
+      draw: random => random.pick(['4722', '47221', '4930', '1555']),
+      inputs: value => [value, `+${value}`, `(${value.slice(0, 2)}) ${value.slice(2)}`]
     }
   }
 }
 
 test('each accepted row is found by any spelling of its value, and rows sort as their values do', { timeout: 600_000 }, async (t) => {
   const { type } = await importFromNpm<any>(ARKTYPE, [ARKTYPE], "export { type } from 'arktype'")
-  const builders = {
-    zod: { object: z.object, array: z.array, id: z.int(), whole: (schema: any) => schema },
-    valibot: { object: v.object, array: v.array, id: v.number(), whole: toStandardJsonSchema },
-    arktype: { object: type, array: (element: any) => element.array(), id: type('number'), whole: (schema: any) => schema }
-  }
+  const zod = { library: 'zod', object: z.object, array: z.array, id: z.int() }
+  const valibot = { library: 'valibot', object: v.object, array: v.array, id: v.number() }
+  // The numbers of builders and kinds have no common factor, so the seeds reach each pair.
+  const builders = Object.entries<any>({
+    zod,
+    valibot,
+    arktype: { library: 'arktype', object: type, array: (element: any) => element.array(), id: type('number') },
+    mini: { library: 'mini', object: mini.object, array: mini.array, id: mini.int() },
+    zod3: { library: 'zod3', object: z3.object, array: z3.array, id: z3.number() },
+    describedValibot: { ...valibot, whole: toStandardJsonSchema },
+    transformedRow: { ...zod, whole: (schema: any) => schema.transform((row: object) => row), refusesNoType: true }
+  })
   const { a, client, start } = await servedCluster(t)
   const owners = [a.replicator, client(), start('o', { role: 'observer', minConsensus: undefined }).replicator]
   for (const seed of searchSeeds(252, 3)) {
     const random = new Random(seed)
-    const library = LIBRARIES[seed % 3]!
-    const { object, array, id, whole }: any = builders[library]
-    const [kindName, kind] = Object.entries(kindsOf(type))[seed % 7]!
+    const [builderName, builder] = builders[seed % 7]!
+    const { object, array, id, whole = (schema: unknown) => schema, refusesNoType } = builder
+    const library: Library = builder.library
+    const [kindName, kind] = Object.entries(kindsOf(type))[seed % 9]!
     const place = random.pick([...kind.isKey ? ['key', 'key'] : [], 'unique', 'plain'])
     const { field, each, shape, wrap } = random.pick([
       { field: 'x', shape: kind[library], wrap: (x: unknown) => x },
@@ -104,8 +143,10 @@ test('each accepted row is found by any spelling of its value, and rows sort as 
         : [{ field: 'x', each: 'x', shape: array(kind[library]), wrap: (x: unknown) => [x] },
             { field: 'x.y', each: 'x', shape: array(object({ y: kind[library] })), wrap: (y: unknown) => [{ y }] }]
     ] as any[])
-    const sync = whole(object({ id, group: id, x: shape }))['~standard']
-    const schema = { '~standard': random.chance(0.25) ? { vendor: sync.vendor, jsonSchema: sync.jsonSchema, validate: async (row: unknown) => sync.validate(row) } : sync }
+    const sync = whole(object({ id, group: id, x: shape }))
+    const { vendor, jsonSchema, validate } = sync['~standard']
+    const asynchronous = { vendor, jsonSchema, validate: async (row: unknown) => validate(row) }
+    const schema = random.chance(0.25) ? Object.create(sync, { '~standard': { value: asynchronous } }) : sync
     const lead = random.chance(0.5) ? [1] : []
     const fields = [...lead.map(() => 'group'), field]
     const options = place === 'key' ? { key: fields } : { key: ['id'], indexes: { by: { fields, each, unique: place === 'unique' } } }
@@ -133,13 +174,14 @@ test('each accepted row is found by any spelling of its value, and rows sort as 
     expect('the order', ids(await rows.find(index)), model.map(({ id }) => id))
     const bounds = { gt: (order: number) => order > 0, gte: (order: number) => order >= 0, lt: (order: number) => order < 0, lte: (order: number) => order <= 0 }
     for (const { id, value, written } of model) {
-      for (const given of [written, random.pick(spellingsOf(value, random))]) {
+      for (const given of [written, random.pick(kind.isNormalized ? kind.inputs!(value, random) : spellingsOf(value, random))]) {
         const eq = [...lead, given]
         if (place === 'key') expect(`get(${given})`, (await rows.get(eq))?.id, id)
         if (place === 'unique') expect(`getBy(${given})`, (await rows.getBy('by', eq))?.id, id)
         expect(`eq ${given}`, ids(await rows.find(index, { eq })), idsWhere(order => order === 0, value))
         for (const [name, holds] of Object.entries(bounds)) {
-          expect(`${name} ${given}`, ids(await rows.find(index, { eq: lead, [name]: given })), idsWhere(holds, value))
+          const bound = kind.isNormalized ? value : given
+          expect(`${name} ${bound}`, ids(await rows.find(index, { eq: lead, [name]: bound })), idsWhere(holds, value))
         }
       }
     }
@@ -148,14 +190,19 @@ test('each accepted row is found by any spelling of its value, and rows sort as 
       const updated = await rows.update(place === 'key' ? [...lead, spelt] : id, (row: object) => ({ ...row, x: wrap(spelt) }))
       expect(`update(${spelt})`, [updated?.id, await rows.count(index, { eq: [...lead, spelt] })], [id, idsWhere(order => order === 0, value).length])
     }
-    for (const foreign of kind.foreign) {
+    for (const foreign of refusesNoType ? [] : kind.foreign) {
       const calls = [rows.count(index, { eq: [...lead, foreign] }), rows.delMany(index, { eq: lead, lt: foreign }), ...place === 'key' ? [rows.del([...lead, foreign])] : []]
       for (const code of await Promise.all(calls.map(call => errorCode(call)))) expect(`the value ${foreign}`, code, 'LEVEL_INVALID_KEY')
     }
     if (seed % 4 === 0) expect('check()', await rows.check(), { rows: model.length, ...clean })
+    for (const { value, written } of model.slice(0, 1)) {
+      const seen = new Set<number>()
+      await rows.updateMany(index, { eq: [...lead, written] }, ({ id }: { id: number }) => { seen.add(id) })
+      expect(`updateMany(${written})`, [...seen], idsWhere(order => order === 0, value))
+    }
     const limit = kind.draw(random)
     expect('delMany()', await rows.delMany(index, { eq: lead, lt: random.pick(spellingsOf(limit, random)) }), idsWhere(bounds.lt, limit).length)
-    t.deepEqual(faults, [], `seed ${seed}: ${library}, ${kindName} in ${field}, ${place}`)
+    t.deepEqual(faults, [], `seed ${seed}: ${builderName}, ${kindName} in ${field}, ${place}`)
   }
 })
 
@@ -183,10 +230,11 @@ onBoth('a Temporal object is stored as its text, unless a key or index would sor
     const plain: any = table(owner, `plain${i}`, options as any)
     const timed: any = table(owner, `timed${i}`, { ...options, jsonSchema } as any)
     const index = i === 0 ? 'primary' : 'by'
-    for (const [rows, at] of [[plain, instant], [plain, zoned], [timed, zoned], [plain, Temporal.Duration.from('PT9H')]]) {
+    for (const [rows, at] of [[plain, instant], [plain, zoned], [plain, Temporal.Duration.from('PT9H')]]) {
       t.deepEqual([await errorCode(rows.put({ id: 1, at })), await errorCode(rows.find(index, { eq: [at] }))], ['LEVEL_INVALID_ROW', 'LEVEL_INVALID_KEY'])
     }
     t.deepEqual(await timed.put({ id: 1, at: instant, instant, zoned }), { id: 1, at: '2027-04-06T09:00:00.000Z', instant: `${instant}`, zoned: `${zoned}` })
+    t.deepEqual([await errorCode(timed.put({ id: 2, at: zoned })), await timed.count(index, { eq: [zoned] })], ['LEVEL_INVALID_ROW', 1])
     await plain.put({ id: 1, at: zoned.toPlainDate() })
     t.equal(await plain.count(index, { eq: [zoned.toPlainDate()] }), 1)
 

@@ -1,0 +1,74 @@
+/**
+ * Spells text as a write would store it in a field, by running the field's conversions, such as `trim()`. It runs no
+ * refinement: that may be asynchronous, or may look up this very field.
+ */
+import { isPromise } from '../../../base/is-promise.ts'
+import type { Schema } from '../types.ts'
+import { cached } from './cached.ts'
+import type { Stage } from './structure/parts.ts'
+import type { Alternative } from './structure/stages.ts'
+import { alternativesOf } from './structure/stages.ts'
+
+export type Speller = (text: string) => string
+
+type Conversion = Extract<Stage, { kind: 'conversion' }>
+
+/** The spellers by their schema and field, because a program may declare a table for each request. */
+const spellers = new WeakMap<Schema, Map<string, Speller | undefined>>()
+/** The conversions that have returned a promise. They are skipped from then on. */
+const asynchronous = new WeakSet<Conversion>()
+
+/** Undefined if the schema converts nothing in this field. */
+export function spellerOf (schema: Schema, field: string): Speller | undefined {
+  return cached(cached(spellers, schema, () => new Map()), field, (): Speller | undefined => {
+    const has = (stages: Alternative, kind: Stage['kind']): boolean => stages.some(stage => stage.kind === kind)
+    const alternatives = alternativesOf(schema, field).filter(each => has(each, 'type') || has(each, 'conversion'))
+    return alternatives.some(stages => has(stages, 'conversion')) ? text => spell(alternatives, text) : undefined
+  })
+}
+
+/**
+ * Returns `text` itself if the alternatives that accept it disagree, or if more than its spelling would change. So a
+ * fallback, such as `'guest'` for an unknown name, does not lead to another row.
+ */
+function spell (alternatives: readonly Alternative[], text: string): string {
+  const [stored, ...others] = alternatives.map(stages => outputOf(stages, text)).filter(output => output !== undefined)
+  if (typeof stored !== 'string' || stored === text || others.some(other => other !== stored)) return text
+  return lettersOf(stored) === lettersOf(text) ? stored : text
+}
+
+/** Undefined if a stage refuses the text. */
+function outputOf (stages: Alternative, text: string): unknown {
+  let value: unknown = text
+  for (const stage of stages) {
+    if (stage.kind === 'conversion') value = converted(stage, value)
+    else if (stage.kind === 'array') value = stage.isEnd ? [value] : onlyElementOf(value)
+    const isRefused = stage.kind === 'type' && typeof value === 'string' && !stage.accepts(value)
+    if (isRefused || value === undefined) return undefined
+  }
+  return onlyElementOf(value)
+}
+
+function onlyElementOf (value: unknown): unknown {
+  return Array.isArray(value) && value.length === 1 ? value[0] : value
+}
+
+function converted (conversion: Conversion, value: unknown): unknown {
+  if (asynchronous.has(conversion)) return value
+  try {
+    const result = conversion.convert(value)
+    if (!isPromise(result)) return result
+    asynchronous.add(conversion)
+    // Nobody waits for this result, so its failure must not end the process.
+    result.then(undefined, () => {})
+    return value
+  } catch {
+    // A write of this value would fail too, so no row has it.
+    return undefined
+  }
+}
+
+/** The letters and digits of a text, without case and accents. */
+function lettersOf (text: string): string {
+  return text.normalize('NFKD').toLowerCase().toUpperCase().replace(/[^\p{L}\p{N}]/gu, '')
+}

@@ -1,0 +1,59 @@
+/** Reads the structure of a schema of zod 4 or zod/mini, from the definitions that zod documents for libraries. */
+import type { Part } from './parts.ts'
+import {
+  array, choice, DATE, format, LAZY_DEPTH_MAX, normalizer, NOTHING, object, OPEN, scalar, sequence, transform, union,
+  UNKNOWN, withDefault
+} from './parts.ts'
+
+export function readZod (schema: any, lazyDepth = 0): Part {
+  const { def } = schema._zod
+  // A string format is its own first check.
+  const checks = [schema, ...def.checks ?? []].flatMap(readCheck)
+  return sequence([readDefinition(def, lazyDepth), ...checks])
+}
+
+function readDefinition (def: any, lazyDepth: number): Part {
+  const read = (inner: unknown): Part => readZod(inner, lazyDepth)
+  switch (def.type) {
+    case 'string': case 'number': case 'boolean': return scalar(def.type)
+    case 'template_literal': return scalar('string')
+    case 'date': return DATE
+    case 'null': case 'undefined': case 'never': return NOTHING
+    case 'literal': return choice(def.values)
+    case 'enum': return choice(Object.values(def.entries))
+    case 'optional': case 'nullable': case 'nonoptional': case 'readonly': return read(def.innerType)
+    case 'default': case 'prefault': case 'catch': return withDefault(read(def.innerType))
+    case 'object': return object(def.shape, readZod, def.catchall && (() => readRest(def.catchall)))
+    case 'record': return object({}, readZod, () => readZod(def.valueType))
+    case 'array': return array([read(def.element)])
+    case 'tuple': return array([...def.items, ...def.rest ? [def.rest] : []].map(read))
+    case 'union': return union(def.options.map(read))
+    case 'intersection': return union([read(def.left), read(def.right)])
+    case 'lazy': return lazyDepth < LAZY_DEPTH_MAX ? readZod(def.getter(), lazyDepth + 1) : UNKNOWN
+    case 'transform': return readTransform(def)
+    // A codec is a pipe with a function between its sides.
+    case 'pipe': return sequence([read(def.in), ...def.transform ? [readTransform(def)] : [], read(def.out)])
+    default: return UNKNOWN
+  }
+}
+
+function readRest (catchall: any): Part {
+  return catchall._zod.def.type === 'unknown' ? OPEN : readZod(catchall)
+}
+
+function readTransform (def: any): Part {
+  return transform(value => def.transform(value, { value, issues: [], addIssue () {} }))
+}
+
+function readCheck ({ _zod: internals }: any): Part[] {
+  const { def } = internals
+  if (def.format === 'datetime') return [format('date-time', def)]
+  if (def.format === 'date') return [format('date')]
+  // The check of a URL also trims it, and may normalize it.
+  if (def.check !== 'overwrite' && def.format !== 'url') return []
+  return [normalizer(value => {
+    const payload = { value, issues: [] }
+    internals.check(payload)
+    return payload.value
+  })]
+}
