@@ -164,8 +164,17 @@ export class ReplicatorError extends Error {
   declare readonly trace?: ReadonlyArray<{ readonly at: number, readonly event: string }>
   /** On errors of writes: the id to pass to `outcome()`. */
   declare readonly transaction?: string
-  /** With LEVEL_CONDITION_FAILED: the key whose condition did not hold. */
+  /**
+   * With LEVEL_CONDITION_FAILED: the key whose condition did not hold. With LEVEL_CONFLICT, if it is known: a key that
+   * the transaction read and another write changed, with the prefix of its sublevel; a string if it is UTF-8.
+   */
   declare readonly key?: unknown
+  /** With LEVEL_CONFLICT: the name of the table that `key` belongs to. */
+  declare readonly table?: string
+  /** With LEVEL_CONFLICT, if `key` is a row of `table`: the row's key, as `get()` takes it. */
+  declare readonly rowKey?: string | number | Array<string | number>
+  /** With LEVEL_CONFLICT, if `key` is an entry of an index of `table`: the name of that index. */
+  declare readonly index?: string
   /** Only with LEVEL_REPLICATOR_CLOSED. */
   declare readonly reason?: CloseReason
 

@@ -45,6 +45,8 @@ export class RangeRead {
 export class ReadTracker {
   /** The hashes of the keys of point reads. */
   readonly hashes = new Set<number>()
+  /** A second hash of each such key, with which `includes()` rules out a collision. */
+  readonly #checks: number[] = []
   readonly #ranges: RangeRead[] = []
 
   get size (): number {
@@ -52,7 +54,14 @@ export class ReadTracker {
   }
 
   onKey (key: Uint8Array): void {
-    this.hashes.add(readHash(key))
+    const { size } = this.hashes
+    if (this.hashes.add(readHash(key)).size > size) this.#checks.push(checkOf(key))
+  }
+
+  /** Whether this key was read, by itself or within a range. */
+  includes (key: Uint8Array): boolean {
+    if (this.hashes.has(readHash(key)) && this.#checks.includes(checkOf(key))) return true
+    return this.#ranges.some(({ read: [from, to] }) => compareBytes(from, key) <= 0 && compareBytes(key, to) < 0)
   }
 
   /** A hook for reads of a key's TTL. For the read set, `onKey()` suffices. */
@@ -67,6 +76,13 @@ export class ReadTracker {
   get ranges (): KeyRange[] {
     return this.#ranges.map(({ read }) => read).filter(([from, to]) => compareBytes(from, to) < 0)
   }
+}
+
+/** A hash that is independent of `readHash()`. */
+function checkOf (key: Uint8Array): number {
+  let hash = key.length
+  for (let i = 0; i < key.length; i++) hash = Math.imul(hash + (key[i] as number), 0x9e3779b1) ^ (hash >>> 15)
+  return hash
 }
 
 /** Combines the trackers into one read set, at the given history id (`line`) and position. */

@@ -11,12 +11,14 @@ import type { Requests } from './requests.ts'
 import type { NodeInfo } from './node-info.ts'
 import type { Tracer } from './tracer.ts'
 import type { VerdictHandler } from './verdicts.ts'
+import type { WriteHistory } from './write-history.ts'
 
 const debug = createDebug('quorum-level:node')
 const debugWrite = createDebug('quorum-level:write')
 
 interface EffectsHost extends StopState {
   readonly requests: Requests
+  readonly history: WriteHistory
   readonly images: Images | undefined
   readonly waitingFor: string
 }
@@ -45,7 +47,10 @@ export class EffectExecutor {
     const { core, disk } = this.#info
     switch (effect.type) {
       case 'persist':
-        if (effect.persist.reset !== null) this.watcher?.onReset()
+        if (effect.persist.reset !== null) {
+          this.watcher?.onReset()
+          this.#host.history.stop()
+        }
         disk?.execute(effect)
         break
       case 'send':

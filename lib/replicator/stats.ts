@@ -176,6 +176,10 @@ export interface ReplicatorStats {
   rejectedWrites: Partial<Record<ErrorCode, number>>
   /** The rejected writes with the outcome `'unknown'`. */
   unknownWrites: number
+  /** The transactions that have run on this node, including its clients'. Calls that share one count once. */
+  transactions: number
+  /** The attempts of those transactions after the first. */
+  transactionRetries: number
   peers: PeerStats[]
   /** The usage of each entry of the option `secret`, in order. */
   secrets: SecretUse[]
@@ -301,6 +305,8 @@ export function statsOf (
     committedWrites: committed.count,
     rejectedWrites: rejected,
     unknownWrites: unknown,
+    transactions: node.transactions.count,
+    transactionRetries: node.transactions.retries,
     peers: [...connected, ...missing],
     secrets,
     ...settings.tls && { tls: settings.tls.stats },

@@ -186,6 +186,7 @@ sim/client-writes lib/add-ons/client lib/add-ons/serve
 sim/clients lib/add-ons/client lib/add-ons/serve
 sim/clones lib/replicator/autopilot
 sim/cluster
+sim/conflict-keys lib/replicator/transactions lib/add-ons/client lib/node
 sim/contention lib/replicator/transactions
 sim/crowd
 sim/deferred lib/store

@@ -14,7 +14,7 @@ import { Random } from '../../lib/tools/sim/random.ts'
 import { isOwnedBy, isReserved, RESERVED } from '../../lib/store/keys.ts'
 import { ByteReader } from '../../lib/wire/bytes.ts'
 import type { CallName, EntriesPiece, FeedItem } from '../../lib/wire/client-messages.ts'
-import { callName, callNames, calls, CLIENT_ID_BYTES, CLIENT_REVISION, CLIENT_VERSION, failure, greeting, progress, viewUpdate } from '../../lib/wire/client-messages.ts'
+import { callName, callNames, calls, changedKeys, CLIENT_ID_BYTES, CLIENT_REVISION, CLIENT_VERSION, failure, greeting, progress, viewUpdate } from '../../lib/wire/client-messages.ts'
 import type { Codec } from '../../lib/wire/codec.ts'
 import { encode, uint } from '../../lib/wire/codec.ts'
 import { Groups } from '../sim/checkers/groups.ts'
@@ -100,7 +100,7 @@ export async function fuzzClient (seed: number, counts: ClientCounts, callCount 
     while (reader.remaining > 0) {
       const [id, isResult] = [reader.varint(), reader.flag()]
       const name = names.get(id)
-      if (id === 0) viewUpdate.read(reader)
+      if (id === 0) (isResult ? viewUpdate : changedKeys).read(reader)
       else if (!isResult) {
         const { code, name: kind, message } = failure.read(reader)
         if (code === codes.unauthorized) counts.denied++

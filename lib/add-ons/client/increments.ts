@@ -7,6 +7,7 @@ import { Backlog } from '../../replicator/transactions/backlog.ts'
 import { Call, DEADLINE_SHARE } from '../../replicator/transactions/call.ts'
 import type { TimeLimit } from '../../replicator/transactions/deadline.ts'
 import { DeadlineTimer } from '../../replicator/transactions/deadline.ts'
+import { nameConflict } from '../../replicator/transactions/conflict-key.ts'
 import type { IncrementOptions } from '../../replicator/transactions/increment.ts'
 import { isReserved } from '../../store/keys.ts'
 import type { ArgsOf } from '../../wire/client-messages.ts'
@@ -114,7 +115,8 @@ export class Increments {
     } catch (error) {
       // Fall back to transactions: a single amount may be at fault, and their errors name the key as the caller does.
       if ((error as ReplicatorError).code === codes.notANumber) return null
-      throw error
+      // The node's transaction reads no other user key.
+      throw nameConflict(error, this.#db, this.#session.knowsChangedKeys ? counter.key : undefined)
     } finally {
       tickets.slots.free(slot)
     }

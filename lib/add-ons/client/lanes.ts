@@ -126,6 +126,16 @@ export class ClientLane {
     if (operations.length <= OWNED_KEYS_MAX) for (const { key } of operations) this.#own(readHash(key))
   }
 
+  /** Offers keys that a committed write has changed to the calls that wait here because of one of them. */
+  onWritten (keys: Iterable<Uint8Array>): void {
+    if (this.#queue.length === 0) return
+    const byHash = new Map(Array.from(keys, key => [readHash(key), key]))
+    for (const { contendedKey, call: { conflict } } of this.#queue) {
+      const key = contendedKey === null || conflict?.key !== undefined ? undefined : byHash.get(contendedKey)
+      if (key !== undefined) conflict?.offer([key])
+    }
+  }
+
   /** Moves a call to another lane that owns a key read by this attempt. Returns whether it moved. */
   divert (caller: ClientCall, { view: { reads, writes } }: TransactionRun): boolean {
     if (this.#owners.size === 0) return false
@@ -136,6 +146,8 @@ export class ClientLane {
       const owner = this.#owners.get(hash) ?? this
       if (owner === this) continue
       caller.contendedKey = hash
+      const written = Array.from(writes.operations, ({ key }) => key)
+      caller.call.keepReads(reads).offer(written.filter(key => readHash(key) === hash))
       caller.wait(owner)
       owner.#queue.push(caller)
       return true

@@ -1,6 +1,7 @@
 import type { Environment } from '../../base/env.ts'
 import { Conditions } from '../../base/wait.ts'
 import { Tasks } from '../../replicator/life/tasks.ts'
+import { CHANGED_KEYS_REVISION } from '../../wire/client-messages.ts'
 import { Connector } from './connector.ts'
 import { clientClosedError } from './errors.ts'
 import { withTimeoutsAfterIo } from './environment.ts'
@@ -44,6 +45,11 @@ export class Session {
 
   /** Aborts when the database begins to close. */
   get closing (): AbortSignal { return this.#closing.signal }
+
+  /** Whether the node reports the keys of conflicts. Otherwise the client would see only those among its own calls. */
+  get knowsChangedKeys (): boolean {
+    return (this.connector.connection?.admission.revision ?? 0) >= CHANGED_KEYS_REVISION
+  }
 
   /** Makes `close()` wait for `work`; with an infinite timeout, only while a node answers. */
   track<Result> (work: Promise<Result>, timeoutMs?: number): Promise<Result> {

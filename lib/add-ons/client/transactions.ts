@@ -6,6 +6,7 @@ import { fixedLimits, WRITE_BYTES_LIMIT } from '../../config/limits.ts'
 import { Backlog } from '../../replicator/transactions/backlog.ts'
 import type { HealthCheck, TransactionOptions } from '../../replicator/transactions/call.ts'
 import { Call, RENEWAL } from '../../replicator/transactions/call.ts'
+import { nameConflict } from '../../replicator/transactions/conflict-key.ts'
 import type { CallResult } from '../../replicator/transactions/run.ts'
 import { OutageTimer } from '../../replicator/transactions/outage-timer.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
@@ -63,7 +64,8 @@ export class RemoteTransactions implements ChainHost {
         return await new Promise<CallResult>(resolve => { this.start(new ClientCall(call, resolve, isRenewal)) })
       })
       if ('value' in ending) return ending.value
-      throw call.isOver && call.hasConflicted ? await this.#explain(call, ending.error) : ending.error
+      const error = call.isOver && call.hasConflicted ? await this.#explain(call, ending.error) : ending.error
+      throw nameConflict(error, this.runHost.db, this.session.knowsChangedKeys ? call.conflict?.key : undefined)
     } finally {
       unlisten()
       call.close()

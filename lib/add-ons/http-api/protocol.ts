@@ -220,7 +220,7 @@ export interface Failure extends FailureDetails {
   readonly code?: string | undefined
   /** Present only for mutating requests. */
   readonly outcome?: 'aborted' | 'unknown' | undefined
-  /** The key whose condition did not hold. */
+  /** The key whose condition did not hold, or that of a conflict. */
   readonly key?: Bytes | undefined
 }
 

@@ -5,6 +5,7 @@ import { readBudgetOf } from '../serve/read-budget.ts'
 import type { ValueSizes } from '../serve/value-sizes.ts'
 import { valueSizesOf } from '../serve/value-sizes.ts'
 import { readBody } from './body.ts'
+import { conflictKeyOf } from './conflict-key.ts'
 import type { Caller } from './data-tokens.ts'
 import type { AdminNode, Job, Lines } from './job.ts'
 import { detailsOf } from './job.ts'
@@ -129,7 +130,8 @@ export class AdminServer {
       if (change === undefined) return reply.end({ error: { code, message, ...details } }, isRefusal(error))
       const outcome = isBegun || stop.signal.aborted ? 'unknown' : outcomeOf(error)
       log(`admin ${name} failed ${JSON.stringify({ from, code, outcome })}`)
-      const key = code === codes.condition && details === undefined ? error.key as Failure['key'] : undefined
+      const given = code === codes.condition && details === undefined ? error.key : undefined
+      const key = (code === codes.conflict ? conflictKeyOf(error, caller.root) : given) as Failure['key']
       reply.end({ error: { code, message, outcome, key, ...details } }, isRefusal(error))
     } finally {
       unlisten()

@@ -205,11 +205,13 @@ ${self !== null && self.sync !== '' ? html`<progress max="1" value="${self.syncD
 
 function facts (self: Self): Html[] {
   const { waitingWrites, waitingBytes, p99Ms, diskBusyMs, diskFree, diskSize, logBytes, version } = self
+  const { transactions = 0, transactionRetries: retries = 0 } = self
   const free = diskSize === 0 ? 'responsive' : `${size(diskFree)} free`
   const disk = diskBusyMs >= 1000 ? `busy for ${duration(diskBusyMs)}` : free
   return [
     fact('pending', waitingWrites === 0 ? 'no writes' : `${counted(waitingWrites, 'write')} (${size(waitingBytes)})`),
     fact('p99 write latency', p99Ms === 0 ? '–' : duration(p99Ms)),
+    ...transactions === 0 ? [] : [fact('transactions', decimal(transactions)), fact('retries', decimal(retries))],
     ...self.clients === undefined ? [] : [fact('clients', decimal(self.clients))],
     fact('disk', disk),
     fact('log size', size(logBytes)),

@@ -29,14 +29,16 @@ export interface Watched {
 
 /** Fields that a program's own wrapper of a replicator may lack. */
 type Newer =
-  'consistency' | 'pause' | 'secrets' | 'hasMinConsensus' | 'failureTolerance' | 'autopilot' | 'slowMembers'
+  'consistency' | 'pause' | 'secrets' | 'hasMinConsensus' | 'failureTolerance' | 'autopilot' | 'slowMembers' |
+  'transactions' | 'transactionRetries'
 type Lacking<T, K extends keyof T> = Omit<T, K> & Partial<Pick<T, K>>
 
 export function statsOf (replicator: Watched): ReplicatorStats {
   // `describeExchange()` has a default for `sites`.
   const stats = replicator.stats() as ReturnType<Watched['stats']> & Partial<Pick<ReplicatorStats, 'exchanges'>>
   const peers = stats.peers.map(peer => ({ secret: null, ...peer }))
-  const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null, slowMembers: [] }
+  const counts = { transactions: 0, transactionRetries: 0 }
+  const newer = { hasMinConsensus: false, failureTolerance: null, autopilot: null, slowMembers: [], ...counts }
   const scrub = { ...noScrub, ...stats.scrub } as ReplicatorStats['scrub']
   const latency = { observerWrite: { count: 0, sumMs: 0, atMost: [] }, ...stats.latency }
   return { consistency: 'strong', pause: null, exchanges: [], secrets: [], ...newer, ...stats, peers, scrub, latency }
@@ -92,6 +94,9 @@ export interface Self {
   /** The write latency over the last minute; 0 without writes. */
   medianMs: number
   p99Ms: number
+  /** The counters of `stats()`; 0 if not reported. */
+  transactions?: number
+  transactionRetries?: number
   /** `folder` is empty if the node has no archive. */
   archive: {
     folder: string, behindMs: number, behindEntries: number, running: boolean, error: string, conflict?: string
@@ -128,6 +133,8 @@ const emptyReport: Self = {
   diskSize: 0,
   medianMs: 0,
   p99Ms: 0,
+  transactions: 0,
+  transactionRetries: 0,
   archive: { folder: '', behindMs: 0, behindEntries: 0, running: false, error: '', conflict: '' },
   exchanges: [],
   scrub: describeScrub(noScrub)
@@ -160,6 +167,8 @@ export async function describeSelf (replicator: Watched, history: History, archi
     ...disk,
     medianMs: lastMinute?.medianMs ?? 0,
     p99Ms: lastMinute?.p99Ms ?? 0,
+    transactions: stats.transactions,
+    transactionRetries: stats.transactionRetries,
     archive: archived === undefined
       ? emptyReport.archive
       : conformTo(emptyReport.archive, { ...archived, error: archived.error ?? '', conflict: archived.conflict ?? '' }),

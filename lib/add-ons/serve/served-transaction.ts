@@ -1,6 +1,6 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { TransactionView } from '../../database/transaction-view.ts'
-import { EARLIER_RUNS, ONCE, TurnRequest } from '../../replicator/transactions/call.ts'
+import { EARLIER_RUNS, ON_CHANGED, ONCE, TurnRequest } from '../../replicator/transactions/call.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
 import { WireError } from '../../wire/bytes.ts'
 import type { ArgsOf, RunVerdict, WriteResult } from '../../wire/client-messages.ts'
@@ -35,7 +35,8 @@ export class ServedTransaction implements HeldResource {
   #announced: ServedAttempt | null = null
 
   constructor (
-    host: Host, writes: Writes, timeoutMs: number, idempotencyKey: string, isReadOnly: boolean, isOnce: boolean
+    host: Host, writes: Writes, timeoutMs: number, idempotencyKey: string, isReadOnly: boolean, isOnce: boolean,
+    onChanged: (keys: readonly Uint8Array[]) => void
   ) {
     this.#writes = writes
     this.#resetNext()
@@ -44,6 +45,7 @@ export class ServedTransaction implements HeldResource {
       signal: this.#controller.signal,
       idempotencyKey: idempotencyKey === '' ? undefined : idempotencyKey,
       [ONCE]: isOnce,
+      [ON_CHANGED]: onChanged,
       // The node cannot tell a first attempt from a chain whose functions have already run once.
       [EARLIER_RUNS]: 1
     }

@@ -1,5 +1,6 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import { claim, prefixWithin } from '../handle/claims.ts'
+import { describeConflicts } from './conflicts.ts'
 import { declarationOf } from './definitions.ts'
 import type { TableOwner } from './storage.ts'
 import { TableStorage } from './storage.ts'
@@ -29,5 +30,6 @@ export function table<
   const storage = new TableStorage(owner, where, declarationOf(options))
   const { db } = storage.handle
   if (Object.keys(options.indexes ?? {}).length > 0) claim(db, 'table indexes', prefixWithin(db, storage.level('meta')))
+  describeConflicts(storage)
   return new Table(storage)
 }

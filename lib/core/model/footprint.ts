@@ -32,6 +32,11 @@ export class Footprint {
     return this.hashes.has(readHash(key)) || rangeFinder(this.ranges)(key) || rangeFinder(this.writes)(key)
   }
 
+  /** Whether this key is among those written. */
+  hasWrite (key: Uint8Array): boolean {
+    return this.#written.has(readHash(key)) && rangeFinder(this.writes)(key)
+  }
+
   /** Whether the footprints contend. The cost depends on the smaller one. */
   overlaps (other: Footprint): boolean {
     return this.#writesReadsOf(other) || other.#writesReadsOf(this) || rangesOverlap(this.writes, other.writes)

@@ -175,6 +175,7 @@ export class Lane {
       this.#dequeued++
       if (call.isOver) continue
       const [{ ranMs }, allowanceMs] = [call, this.#allowanceMs(call)]
+      this.#host.onAttempt?.(true)
       const run = call.context(() => new TransactionRun(call, this.#host, state, writes))
       const isInTime = await run.endsWithin(allowanceMs)
       if (!isInTime || call.isOver || call.isRepeated) {

@@ -1,8 +1,11 @@
 import { captureContext } from '../../base/context.ts'
+import { NO_LINE } from '../../core/model/read-set.ts'
+import { readsAt } from '../../database/read-tracker.ts'
 import { Backlog } from './backlog.ts'
 import { Call, contendedError, TurnRequest } from './call.ts'
 import type { TransactionOptions } from './call.ts'
 import { commit } from './commit.ts'
+import { isUnnamedConflict, nameConflict } from './conflict-key.ts'
 import type { LaneHost, Waiting } from './lane.ts'
 import { Lane } from './lane.ts'
 import type { CallResult, TransactionsHost } from './run.ts'
@@ -16,6 +19,9 @@ import type { Transaction } from './transaction.ts'
 const LINGER_MS = 50
 /** The most lanes (retry queues). Beyond this, calls that do not contend with each other share one. */
 const LANES_MAX = 128
+/** A call that times out in a lane searches this many operations for its key. Thousands may time out together. */
+const SEARCHED_MAX = 1000
+const OFFERED_MAX = 8
 
 /**
  * Runs transactions optimistically: each reads a snapshot, and the coordinator validates its reads. Calls that
@@ -48,10 +54,22 @@ export class Transactions implements LaneHost {
       const ending = await (call.isOfAdapter ? this.#adapterBacklog : this.#backlog).run(call, () => this.#start(call))
       if ('error' in ending) throw ending.error
       return ending.value
+    } catch (error) {
+      throw isUnnamedConflict(error) ? nameConflict(error, this.host.db, this.#conflictKeyOf(call)) : error
     } finally {
       call.close()
       this.#calls.delete(call)
+      if (this.#calls.size === 0) this.host.onIdle?.()
     }
+  }
+
+  /** A call that was only held back may have no key yet, because the calls ahead of it committed later. */
+  #conflictKeyOf ({ conflict }: Call): Uint8Array | undefined {
+    if (conflict?.reads != null && conflict.key === undefined) {
+      const reads = readsAt([conflict.reads], { line: NO_LINE, position: conflict.position }, 0)
+      conflict.offer(this.host.changedKeys?.(reads, SEARCHED_MAX) ?? [])
+    }
+    return conflict?.key
   }
 
   /** Interrupts all calls when the database is released, since their later writes would not be replicated. */
@@ -72,6 +90,7 @@ export class Transactions implements LaneHost {
 
   async runAlone (call: Call, isFirst: boolean): Promise<CallResult | TransactionRun> {
     const state = await begin(this.host, call)
+    this.host.onAttempt?.(!isFirst)
     const run = call.context(() => new TransactionRun(call, this.host, state, state.overlay))
     try {
       await run.done
@@ -79,6 +98,7 @@ export class Transactions implements LaneHost {
       if (this.host.isObserver === true && isEnsuring && writes.size === 0) await this.#allowOfflineStart(run)
       if (isFirst && this.#mustQueue(run)) {
         call.onConflict(this.host.healthCheck())
+        call.keepReads(run.view.reads, state.position).offer(this.#queuedWritesOf(run))
         return run.discard() ?? run
       }
       const submitted = this.host.env.now()
@@ -115,6 +135,12 @@ export class Transactions implements LaneHost {
     if (!('error' in result && result.error instanceof TurnRequest)) return run.writes && this.#lanesOf(run).length > 0
     call.ranMs = result.error.runMs
     return true
+  }
+
+  /** The keys that this attempt writes, and that queued calls write too. */
+  #queuedWritesOf ({ view }: TransactionRun): Uint8Array[] {
+    const keys = Array.from(view.writes.operations, ({ key }) => key)
+    return keys.filter(key => this.#lanes.some(lane => lane.footprint.hasWrite(key))).slice(0, OFFERED_MAX)
   }
 
   async #start (call: Call): Promise<CallResult> {

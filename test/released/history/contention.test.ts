@@ -1,5 +1,6 @@
 /** Contention in simulated clusters, where the nodes or the clients are those of a release. Needs the git history. */
 import test from 'tape'
+import { conflictKeys } from '../../sim/harness/conflict-keys.ts'
 import type { Versions } from '../../sim/harness/contention.ts'
 import { outage, overload, slowAmongQuick } from '../../sim/harness/contention.ts'
 import { importReleased } from '../../support/released.ts'
@@ -8,6 +9,7 @@ import { seedsOr } from '../../support/seeds.ts'
 
 const timeout = { timeout: 600_000 }
 const seeds = seedsOr(1, 3)
+const SEED_WITH_CHAINS = 5
 const files = [
   'lib/replicator/replicator.ts', 'lib/replicator/kernel/serving.ts', 'lib/net/stream-network.ts', 'lib/add-ons/serve/index.ts',
   'lib/add-ons/client/index.ts'
@@ -32,6 +34,14 @@ for (const { name, code } of loaded) {
     for (const seed of seeds) {
       const { runs, story } = await slowAmongQuick(seed, 'client', [3500], { nodes: code })
       t.deepEqual([...new Set(runs)], [2], story)
+    }
+  })
+
+  test(`between these and those of ${name}, clients and nodes report conflicts, whose keys came with 3.1.0`, timeout, async t => {
+    const namesKeys = name.localeCompare('3.1.0', 'en', { numeric: true }) >= 0
+    for (const versions of [{ nodes: code }, { connect: code.connect }]) {
+      const { problems, counts } = await conflictKeys(SEED_WITH_CHAINS, 'tenant', versions, namesKeys)
+      t.deepEqual([problems, Object.keys(counts).length > 1], [[], true], JSON.stringify(counts))
     }
   })
 

@@ -70,6 +70,8 @@ test('before the database is open', { timeout }, async (t) => {
     committedWrites: 0,
     rejectedWrites: {},
     unknownWrites: 0,
+    transactions: 0,
+    transactionRetries: 0,
     peers: [],
     secrets: [],
     exchanges: [],
