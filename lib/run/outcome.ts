@@ -11,20 +11,34 @@ export interface Outcome {
   readonly code: number | null
   /** Whether the program was killed at `--stop-timeout`. */
   readonly isOverdue: boolean
+  /** Whether the supervisor has ended the program because it hung, or failed a check. */
+  readonly hasFailedCheck: boolean
 }
 
-export function summaryOf ({ description }: Exit): string { return `it ${description.replace(/ \(.*/s, '')}` }
+export function summaryOf ({ description }: Exit): string { return `it ${description}` }
+
+export function describeExit ({ description, cause }: Exit): string {
+  return cause === undefined ? description : `${description} (${cause})`
+}
 
 export function ofExit (exit: Exit): Outcome {
-  return { message: `The program ${exit.description}`, summary: summaryOf(exit), code: exit.code, isOverdue: false }
+  const message = `The program ${describeExit(exit)}`
+  return { message, summary: summaryOf(exit), code: exit.code, isOverdue: false, hasFailedCheck: false }
 }
 
 export function ofError (error: Error): Outcome {
   const isOverdue = error instanceof StopTimeout
   return {
     message: `The program ${isOverdue ? 'was killed' : 'cannot continue on this machine'}. ${error.message}`,
-    summary: error instanceof ProgramFailure ? error.message.replace(/^It/, 'it') : 'see its log',
+    summary: error instanceof ProgramFailure ? error.reason : 'see its log',
     code: null,
-    isOverdue
+    isOverdue,
+    hasFailedCheck: error instanceof ProgramFailure && !isOverdue
   }
+}
+
+/** The outcome of a graceful stop because of `failure`. `stop` is how that stop has ended. */
+export function ofStopFor (failure: ProgramFailure, stop: Outcome): Outcome {
+  const outcome = ofError(failure)
+  return { ...outcome, message: `${outcome.message}. It was asked to stop. ${stop.message}` }
 }

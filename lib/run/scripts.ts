@@ -18,7 +18,7 @@ import { BYTES, LOCK } from './catalog.ts'
 import type { EligibilityCheck } from './eligibility.ts'
 import type { Log } from './log.ts'
 import { untilRecord } from './orders.ts'
-import { summaryOf } from './outcome.ts'
+import { describeExit, summaryOf } from './outcome.ts'
 import { assertStartable } from './processes/executable.ts'
 import type { Exit } from './processes/guard.ts'
 import type { Script, ScriptResult } from './script-socket.ts'
@@ -141,7 +141,7 @@ export class Scripts {
     const settings = { command, hangSeconds: Infinity, signal, halt: interrupted, log, onStreams, onOpened () {} }
     try {
       const exit = await launch(db, records, settings)
-      const message = `The script ${exit.description}`
+      const message = `The script ${describeExit(exit)}`
       if (!signal.aborted && !interrupted.aborted) return { code: exit.code, message, summary: summaryOf(exit) }
       // A script that handles SIGTERM may exit with 0 halfway.
       const cause = interrupted.aborted ? 'at the request of its caller' : 'by the end of its supervisor or its term'

@@ -4,7 +4,7 @@
  * `term.ts` starts the program with the code of `preload/`, which replaces LevelDB's addon by calls over a local socket
  * (`protocol.ts`). `session.ts` orders those calls, and `steps.ts` runs them on the fenced database. `directories.ts`
  * maps paths to sublevels, and `files.ts` handles all other files. `processes/` starts, finds and ends the program's
- * processes. `term-reporter.ts` decides whether the program runs, from `health-check.ts` and `forward/port-watch.ts`.
+ * processes. `term-reporter.ts` decides whether the program runs, from `health-watch.ts` and `forward/port-watch.ts`.
  * `orders.ts` follows the commands of `quorum-level program`, and `scripts.ts` runs those of `exec`.
  * See `spec/run.md`.
  */
@@ -31,15 +31,16 @@ import { EligibilityCheck } from './eligibility.ts'
 import { ProgramFiles } from './files.ts'
 import type { Forwarding } from './forward/index.ts'
 import type { HealthCheck } from './health-check.ts'
-import { watchHealth } from './health-check.ts'
+import { ask } from './health-check.ts'
 import { announcingStop, untilProgramHasStopped } from './joint-stop.ts'
 import { localNamesOf } from './local-names.ts'
 import { LocalReads } from './local-reads.ts'
 import type { Log } from './log.ts'
 import { Orders } from './orders.ts'
-import { ofError, ofExit } from './outcome.ts'
+import { ofError, ofExit, ofStopFor } from './outcome.ts'
 import { assertInstalled, assertStartable } from './processes/executable.ts'
 import { assertSocketWorks, endEarlierTerms } from './processes/term-folder.ts'
+import type { ProgramFailure } from './program-failure.ts'
 import { acceptScripts } from './script-socket.ts'
 import type { Launch } from './scripts.ts'
 import { Scripts } from './scripts.ts'
@@ -159,24 +160,30 @@ async function runTerms (
     const reporter = new TermReporter(reporting, records.term, { id, name, token })
     const unlisten = onAbort(halt, () => { reporter.onStopping() })
     const onOpened = (): void => { reporter.onOpened() }
-    const checks = checksFor(reporter)
-    const outcome = await launch(db, records, { signal, halt, onOpened, forwarding, checks }).then(ofExit, ofError)
+    const failing = new AbortController()
+    const checks = checksFor(reporter, failing)
+    const end = await withSignal([halt, failing.signal], halt =>
+      launch(db, records, { signal, halt, onOpened, forwarding, checks })).then(ofExit, ofError)
+    const outcome = failing.signal.aborted ? ofStopFor(failing.signal.reason as ProgramFailure, end) : end
     unlisten()
     if (!halt.aborted) {
-      await reporter.endAsFailed(outcome.summary)
+      await reporter.endAsFailed(outcome)
       return { message: outcome.message, wasStable: reporter.wasStable, hasSucceeded: outcome.code === 0 }
     }
-    await (outcome.isOverdue ? reporter.endAsKilled() : reporter.endAsStopped())
-    log.write(outcome.isOverdue ? 'warn' : 'info', outcome.message, { event: 'program-stopped' }, null)
+    await (end.isOverdue ? reporter.endAsKilled() : reporter.endAsStopped())
+    log.write(end.isOverdue ? 'warn' : 'info', end.message, { event: 'program-stopped' }, null)
     return null
   }
 
-  function checksFor (reporter: TermReporter): NonNullable<TermSettings['checks']> {
-    const checks: Array<(done: AbortSignal) => Promise<never>> = []
+  /** Aborts `failing` with the reason to stop a program that still answers. */
+  function checksFor (reporter: TermReporter, failing: AbortController): NonNullable<TermSettings['checks']> {
+    const checks: Array<(done: AbortSignal) => Promise<void>> = []
     const onPorts = reporter.onPorts.bind(reporter)
-    const onHealth = reporter.onHealth.bind(reporter)
     if (forwarding) checks.push(done => forwarding.watchPorts({ replicator, hangSeconds, log, onPorts }, done))
-    if (health) checks.push(done => watchHealth({ check: health, hangSeconds, onHealth }, done))
+    if (health) {
+      const watch = { ask: () => ask(health), hangSeconds }
+      checks.push(async done => { failing.abort(await reporter.followHealth(watch, done)) })
+    }
     return checks
   }
 

@@ -7,10 +7,13 @@ import type { Environment, Timer } from '../base/env.ts'
 import type { Replicator } from '../factory.ts'
 import type { Forwarding } from './forward/index.ts'
 import type { Ports } from './forward/port-watch.ts'
-import type { Health } from './health-check.ts'
+import type { Health, HealthHistory, HealthWatch } from './health-watch.ts'
+import { watchHealth } from './health-watch.ts'
 import type { Log } from './log.ts'
+import type { Outcome } from './outcome.ts'
+import type { ProgramFailure } from './program-failure.ts'
 
-/** A program that has run for this long without a break is stable. */
+/** A program that has run for this long without a break, or a rate limit, is stable. */
 const STABLE_MS = 60_000
 /** A program that has opened no replicated directory after this long is reported. */
 const UNUSED_MS = 60_000
@@ -36,20 +39,22 @@ export interface Reporting {
  * - with `--forward`, its ports are open to its callers, and
  * - with `--health`, it is healthy; without, it has opened a replicated directory, or has had `LOADING_MS` for that.
  *
- * Otherwise the term is `starting`, with `isUnhealthy` if it has run before. It is `stopping` after a request, and ends
- * as `stopped` or `failed`. A lost term cannot write, so `recordLostTerm()` ends its record.
+ * Otherwise the term is `starting`, with `isUnhealthy` if it has had callers. It is `stopping` after a request, and
+ * ends as `stopped` or `failed`. A lost term cannot write, so `recordLostTerm()` ends its record.
  */
 export class TermReporter {
   /** Whether the program has been stable at some time in this term. */
   wasStable = false
   readonly #reporting: Reporting
   readonly #timers: Timer[]
-  /** Set while the program is running. */
+  #history: HealthHistory
+  /** Set while the program is running, and no rate limit hides its health. */
   #stableTimer: Timer | undefined
   #record: TermRecord
   #hasOpened = false
   #hasLoaded = false
-  #hasRun = false
+  /** Whether the program has run, or has got callers despite its health. */
+  #hasStarted = false
   /** The latest result of each check; null before its first. */
   #ports: Ports | null
   #health: Health | null
@@ -58,12 +63,14 @@ export class TermReporter {
 
   constructor (reporting: Reporting, last: TermRecord | null, term: Pick<TermRecord, 'id' | 'name' | 'token'>) {
     const { forwarding, hasHealthCheck, stopMs, timers, local = [] } = reporting
-    const { failures, exit, events, killedTerm } = last ?? noTerm
+    const { failures, exit, events, killedTerm, awaitsRecovery, failingTerms, startMs } = last ?? noTerm
+    const inherited = { failures, exit, events, killedTerm, awaitsRecovery, failingTerms, startMs }
+    this.#history = { failingTerms, startMs }
     this.#reporting = reporting
     this.#ports = forwarding === undefined ? { problem: null, isLoopbackOnly: false } : null
     this.#health = hasHealthCheck ? null : { problem: null, isOnProbation: false }
     const forwards = forwarding?.forwards ?? []
-    this.#record = { ...noTerm, failures, exit, events, killedTerm, stopMs, local, forwards }
+    this.#record = { ...noTerm, ...inherited, stopMs, local, forwards }
     this.#set({ ...term, state: 'starting', holdsCallers: hasHealthCheck }, describeStart(last, term.name))
     this.#timers = [
       timers.setTimer(() => { this.#onLoaded() }, LOADING_MS),
@@ -89,11 +96,21 @@ export class TermReporter {
 
   onStopping (): void { this.#set({ state: 'stopping' }) }
 
+  /** Reports the answers to `--health`. Settles like `watchHealth()`, and the caller then has to end the program. */
+  async followHealth (watch: Omit<HealthWatch, 'history' | 'onHealth'>, done: AbortSignal): Promise<ProgramFailure> {
+    const onHealth = this.onHealth.bind(this)
+    const failure = await watchHealth({ ...watch, history: () => this.#history, onHealth }, done)
+    // A program that has never passed was only starting so far, so its term has not been counted.
+    this.#set({ state: 'stopping', awaitsRecovery: true, failingTerms: this.#history.failingTerms + 1 })
+    return failure
+  }
+
   /** Records an end that nobody has asked for. Like the next two, it resolves when the record has settled. */
-  async endAsFailed (summary: string): Promise<void> {
+  async endAsFailed ({ summary, hasFailedCheck }: Pick<Outcome, 'summary' | 'hasFailedCheck'>): Promise<void> {
     const { name, failures } = this.#record
     const exit = `${name}: ${summary}`
-    await this.#end({ state: 'failed', failures: failures + 1, exit }, `The program failed on ${exit}`)
+    const awaitsRecovery = this.#record.awaitsRecovery || hasFailedCheck
+    await this.#end({ state: 'failed', failures: failures + 1, exit, awaitsRecovery }, `The program failed on ${exit}`)
   }
 
   async endAsStopped (): Promise<void> {
@@ -128,9 +145,11 @@ export class TermReporter {
     const isHealthy = health?.problem === null && (this.#reporting.hasHealthCheck || this.#hasLoaded)
     const isRunning = isHealthy && ports?.problem === null
     const isLoopbackOnly = ports?.isLoopbackOnly === true
-    const isUnhealthy = !isRunning && (this.#hasRun || isLoopbackOnly)
+    const isTolerated = health?.isTolerated === true
+    this.#hasStarted ||= isRunning || isTolerated
+    const isUnhealthy = !isRunning && (this.#hasStarted || isLoopbackOnly)
+    const hasFailingStatus = isUnhealthy && health?.hasFailingStatus === true
     const problem = ports?.problem ?? health?.problem ?? ''
-    this.#hasRun ||= isRunning
     const event = isUnhealthy === last.isUnhealthy ? undefined : this.#logHealth(isUnhealthy, problem)
     this.#set({
       state: isRunning ? 'running' : 'starting',
@@ -138,7 +157,11 @@ export class TermReporter {
       isUnhealthy,
       isLoopbackOnly,
       isOnProbation: health?.isOnProbation === true,
-      holdsCallers: last.holdsCallers && !isHealthy
+      isRateLimited: health?.isRateLimited === true,
+      holdsCallers: last.holdsCallers && !isHealthy && !isTolerated,
+      awaitsRecovery: !isRunning && (last.awaitsRecovery || isUnhealthy),
+      failingTerms: hasFailingStatus ? this.#history.failingTerms + 1 : last.failingTerms,
+      startMs: Math.round(health?.startMs ?? last.startMs)
     }, event)
   }
 
@@ -154,7 +177,8 @@ export class TermReporter {
 
   #onStable (): void {
     this.wasStable = true
-    this.#set({ failures: 0, exit: '' })
+    this.#history = { ...this.#history, failingTerms: 0 }
+    this.#set({ failures: 0, exit: '', failingTerms: 0 })
   }
 
   /** The program does not wait for this write. The fence keeps the order, and ends the term if a write fails. */
@@ -166,8 +190,9 @@ export class TermReporter {
     const text = JSON.stringify(this.#record)
     if (text === JSON.stringify(last)) return
     own.isRunning = this.#record.state === 'running'
-    if (!own.isRunning) this.#stableTimer?.cancel()
-    else if (last.state !== 'running') this.#stableTimer = timers.setTimer(() => { this.#onStable() }, STABLE_MS)
+    own.isTolerated = this.#record.state === 'starting' && this.#health?.isTolerated === true
+    if (!isKnownToRun(this.#record)) this.#stableTimer?.cancel()
+    else if (!isKnownToRun(last)) this.#stableTimer = timers.setTimer(() => { this.#onStable() }, STABLE_MS)
     this.#written = db.put(programKeys.term, text, UTF8).then(() => true, () => false)
     forwarding?.onRecord(this.#record, this.#written)
   }
@@ -187,6 +212,8 @@ export async function recordLostTerm (
   const ended: TermRecord = { ...record, state: 'stopped', events }
   await replicator.put(programKeys.term, JSON.stringify(ended), { ...UTF8, ifValue })
 }
+
+function isKnownToRun ({ state, isRateLimited }: TermRecord): boolean { return state === 'running' && !isRateLimited }
 
 function withEvent (events: readonly Told[], event: Told): Told[] { return [...events, event].slice(-EVENTS_MAX) }
 

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { AnyLevel } from '../base/any-level.ts'
 import { realEnvironment } from '../base/env.ts'
 import { onAbort, sleep, withSignal } from '../base/wait.ts'
+import { AwakeClock } from './awake-clock.ts'
 import { Bypasses } from './bypasses.ts'
 import { termFiles } from './carrier.ts'
 import type { Layout } from './declarations.ts'
@@ -55,12 +56,12 @@ export interface TermSettings {
   /** Only with `--forward`. */
   readonly forwarding?: Pick<Forwarding, 'drain'> | undefined
   /** Each runs from the program's start until its stop begins. If one rejects before that, the program is killed. */
-  readonly checks?: ReadonlyArray<(done: AbortSignal) => Promise<never>>
+  readonly checks?: ReadonlyArray<(done: AbortSignal) => Promise<void>>
   /** Aborts when the term ends. */
   readonly signal: AbortSignal
   /** Aborts at a graceful shutdown, during which the fence still lets writes pass. */
   readonly stop: AbortSignal
-  /** Aborts when an operator asks for the program's end. The program then stops as at a shutdown. */
+  /** Aborts when an operator or `--health` asks for the program's end. It then stops as at a shutdown. */
   readonly halt: AbortSignal
   readonly onStreams?: OnStreams
 }
@@ -155,24 +156,27 @@ function ended (sessions: Iterable<ProgramSession>): Promise<unknown> {
   return Promise.all(Array.from(sessions, session => session.ended))
 }
 
-/** Rejects if the program hangs, or bypasses the supervisor. Time is counted in ticks, so a freeze is no hang. */
+/** Rejects if the program hangs, or bypasses the supervisor. */
 async function watch (
   { files, hangSeconds, log }: TermSettings, program: Program, connections: Connections,
   directories: Directories, bypasses: Bypasses, done: AbortSignal
 ): Promise<never> {
   const reported = new Set<string>()
-  for (let [seconds, deadSeconds] = [1, 0]; ; seconds++) {
-    await sleep(realEnvironment, 1000, done)
+  const clock = new AwakeClock()
+  let deadSeconds = 0
+  for (;;) {
+    await clock.sleep(1000, done)
+    const seconds = clock.ms / 1000
     const { sessions, hasCrashed } = connections
     for (const session of sessions) {
       if (session.tick() < hangSeconds) continue
-      throw new ProgramFailure(`Its event loop has not turned for ${hangSeconds} s. Find the cause, or ${IF_SLOW}`)
+      throw new ProgramFailure(`its event loop has not turned for ${hangSeconds} s. Find the cause, or ${IF_SLOW}`)
     }
     // A wrapper such as nodemon outlives the program, and waits for a change of its files.
     const isSuspect = sessions.size === 0 && (deadSeconds > 0 || seconds % WRAPPER_SECONDS === 0)
     deadSeconds = isSuspect && isOnlyWrappers(program.processes.list(), hasCrashed) ? deadSeconds + 1 : 0
     if (deadSeconds >= hangSeconds) {
-      throw new ProgramFailure(`It has crashed, and was not restarted within ${hangSeconds} s`)
+      throw new ProgramFailure(`it has crashed, and was not restarted within ${hangSeconds} s`)
     }
     if (seconds === UNOPENED_SECONDS) directories.isFirstMinute = false
     if (!directories.hasOpened && seconds === UNOPENED_SECONDS) {

@@ -17,7 +17,8 @@ export const alwaysSelected: readonly string[] = [
   // The takeover of `runActive()`
   'sim/active-takeover',
   // `quorum-level run`, whose code runs in child processes, where no bug is planted and no reach is measured
-  ...['bypasses', 'children', 'forward', 'guard', 'idle', 'refusals', 'same-as-leveldb', 'steering', 'stop'].map(name => `cluster/run/${name}`),
+  ...['bypasses', 'children', 'failing-health', 'forward', 'guard', 'idle', 'refusals', 'same-as-leveldb', 'steering', 'stop']
+    .map(name => `cluster/run/${name}`),
   // The HTTP transport, which relies on details of Node.js's server
   'unit/net/transports/http',
   // The checks themselves

@@ -1,10 +1,12 @@
 /** `--forward` while a supervisor of the last release runs the program. */
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import test from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
 import { commandPath, site } from '../support/program/machines.ts'
 import type { ServiceHost } from '../support/program/service.ts'
-import { NAIVE_STOP, request, service } from '../support/program/service.ts'
+import { HEALTH_FROM_FILE, NAIVE_STOP, request, service } from '../support/program/service.ts'
 import { statusWhen, untilStandbys } from '../support/program/status.ts'
 import { releasedSource } from '../support/released.ts'
 import { OLDEST_MIXED, releaseNamed } from '../support/releases.ts'
@@ -71,4 +73,36 @@ test(`an upgrade from ${OLDEST_MIXED} adds --health and --stop-timeout machine b
 
   t.same(replies.filter(reply => reply === null), [], `of ${replies.length} requests`)
   t.equal(JSON.parse(await request(last.port, '/keys') ?? '').length, replies.length)
+})
+
+test('a supervisor of 3.0.0 leads callers to a successor with a failing status, and takes over from it', { timeout }, async t => {
+  const executable = commandPath(releasedSource(releaseNamed('3.0.0')))
+  const hosts = await service(t, ['--health', '/health', '--hang-timeout', '15s'], { code: HEALTH_FROM_FILE })
+  const [first, second, old] = hosts
+  const answerWith = (status: number): void => { for (const { current } of hosts) writeFileSync(join(current, 'health'), String(status)) }
+  first.start()
+  second.start()
+  await untilStandbys(first.machine, 1)
+  old.start('join', { executable })
+  const { program } = await untilStandbys(old.machine, 2)
+  const successor = program?.standbys[0]
+
+  answerWith(503)
+  const { health, summary } = await statusWhen(old.machine, ({ program }) => program?.state === 'unhealthy' && program.machine === successor)
+  t.equal(health, 'bad')
+  t.match(summary.text, /Its health check fails \(status 503\).*callers still reach it/)
+  t.same(await Promise.all(hosts.map(({ port }) => request(port))), hosts.map(() => `${successor} release 1`))
+
+  answerWith(200)
+  await untilStandbys(old.machine, 2)
+  answerWith(429)
+  await statusWhen(first.machine, ({ program }) => program?.isRateLimited)
+  t.equal(await request(old.port), `${successor} release 1`)
+
+  answerWith(200)
+  t.equal((await old.machine.steer('switchover', '--to', old.name)).code, 0)
+  t.same(await Promise.all(hosts.map(({ port }) => request(port))), hosts.map(() => `${old.name} release 1`))
+  writeFileSync(join(old.current, 'health'), '503')
+  await statusWhen(first.machine, ({ program }) => program?.state === 'running' && program.machine !== old.name)
+  t.match(String(await request(old.port)), /^db[12] release 1$/, 'this version takes over from it in turn')
 })

@@ -26,6 +26,7 @@ const EVENTS_SHOWN = 20
 const EVENTS_MAX = 200
 const NO_DETAILS = "No details: this member's monitor did not respond, or is not listed in 'others' or --monitors."
 const UNKNOWN_ROLE: Remark = { health: 'fair', text: 'unknown to this node' }
+const NO_STANDBY: Remark = { health: 'fair', text: 'would not take over' }
 
 export const colors = `
 :root { color-scheme: light dark; --text: #1d2329; --soft: #5d6873; --back: #f4f5f7; --card: #fff; --line: #d9dde2;
@@ -105,8 +106,8 @@ const update = async () => {
     if (!response.ok) throw new Error(response.statusText)
     const page = new DOMParser().parseFromString(await response.text(), 'text/html')
     change(document.querySelector('main'), page.querySelector('main'))
+    change(lost, page.getElementById('lost'))
     document.title = page.title
-    lost.hidden = true
   } catch {
     lost.hidden = false
     document.title = '■ No answer from ' + location.host
@@ -140,7 +141,8 @@ export function page (status: Status, hasDataPage = false, active = noActiveLock
 <link rel="icon" href="data:,">
 <title>${signs[worstOf([summary, ...remarks])]} ${name}: ${summary.text}</title>
 <style>${new Html(style)}</style>
-<p id="lost" role="alert" hidden>This node is not responding. This is its last known state.</p>
+<p id="lost" role="alert" hidden>This node is not responding. This is its last known state.${
+  otherPages(status)}</p>
 ${hasDataPage ? html`<a id="data" href="admin/">Browse data</a>` : null}<main>
 <header>${headline(summary)}
 <p>${blockedSince == null ? status.failureTolerance?.text ?? null : `Since ${sinceOf(blockedSince, at)}`}</p>
@@ -168,6 +170,13 @@ ${latencyChart(name, at, history)}
 </main>
 <script>${new Html(script)}</script>
 `.markup
+}
+
+/** Links to the other members' pages, for when this one no longer responds. */
+function otherPages ({ id: own, nodes }: Status): Html | null {
+  const others = nodes.filter(({ id, url }) => id !== own && url !== '')
+  if (others.length === 0) return null
+  return html` Try ${others.map(({ name, url }, i) => html`${i === 0 ? '' : ' or '}<a href="${url}">${name}</a>`)}.`
 }
 
 /** A failover takes less than a second, so times have milliseconds. */
@@ -223,22 +232,32 @@ function facts (self: Self): Html[] {
 /** Has a card for each member, so that one which could not take over stands out. */
 function programSection (program: ProgramReport | null, nodes: readonly NodeReport[]): Html {
   const members = nodes.filter(({ role }) => role === 'member')
-  return html`<section><h2>Program</h2><div class="cards">${members.map(({ name }) => {
-    const { health, text } = program === null ? UNKNOWN_ROLE : roleOf(name, program)
+  return html`<section><h2>Program</h2><div class="cards">${members.map(node => {
+    const { name } = node
+    const role = program === null ? UNKNOWN_ROLE : roleOf(name, program)
+    const { health, text } = role
     return html`<article data-program="${name}"><h3><span class="${health}">${signs[health]}</span> ${name}</h3>
-<p class="${health === 'good' ? 'soft' : health}">${text}</p></article>`
+<p class="${health === 'good' ? 'soft' : health}">${text}</p>
+<p class="note soft">${program !== null && role === NO_STANDBY ? whyNoStandby(node, program) : null}</p></article>`
   })}</div></section>`
 }
 
-function roleOf (name: string, { state, machine, standbys, pinnedTo, stop }: ProgramReport): Remark {
+function whyNoStandby ({ live }: NodeReport, { pinnedTo }: ProgramReport): string {
+  if (pinnedTo !== null) return `The program is pinned to ${pinnedTo}.`
+  return live ? "This machine's log has the reason, unless it runs with --node-only." : 'Its node is not live.'
+}
+
+function roleOf (name: string, program: ProgramReport): Remark {
+  const { state, machine, standbys, pinnedTo, stop, awaitsRecovery, isRateLimited } = program
   if (name === stop?.scriptOn) return { health: 'fair', text: 'runs a script' }
   if (stop !== null && name !== machine && name !== pinnedTo) return { health: 'fair', text: 'stopped' }
   const role = name !== machine ? 'not running' : `active, ${state}`
   if (name === pinnedTo) return { health: 'bad', text: `${role}, pinned here` }
-  if (name === machine && state === 'unhealthy') return { health: 'bad', text: role }
+  if (name === machine && (state === 'unhealthy' || awaitsRecovery)) return { health: 'bad', text: role }
+  if (name === machine && isRateLimited) return { health: 'fair', text: `${role}, health unknown` }
   if (name === machine) return { health: state === 'running' ? 'good' : 'fair', text: role }
   if (machine === null && state === 'starting') return { health: 'fair', text: role }
-  return standbys.includes(name) ? { health: 'good', text: 'standby' } : { health: 'fair', text: 'would not take over' }
+  return standbys.includes(name) ? { health: 'good', text: 'standby' } : NO_STANDBY
 }
 
 function activeSection ({ locks: all, warning, isStale = false, program }: ActiveLocks, status: Status): Html | null {

@@ -44,8 +44,16 @@ export interface TermRecord {
   readonly isUnhealthy: boolean
   /** Whether the program has passed its health check only in its first seconds so far. */
   readonly isOnProbation: boolean
+  /** Whether the program has answered its latest health check with 429. */
+  readonly isRateLimited: boolean
   /** Whether forwarded callers wait for the program's first passed health check. */
   readonly holdsCallers: boolean
+  /** Whether a program was unhealthy, or was ended by a check, and none has run since, on any machine. */
+  readonly awaitsRecovery: boolean
+  /** The number of terms, on any machine, whose health check had a failing status. A minute of running resets it. */
+  readonly failingTerms: number
+  /** The time from the latest good start, on any machine, to its first passed health check; 0 if unknown. */
+  readonly startMs: number
   /** The `--stop-timeout` of that machine. */
   readonly stopMs: number
   /** The token of the latest term, on any machine, whose program has outlasted that limit; -1 if there is none. */
@@ -134,7 +142,11 @@ export const noTerm: TermRecord = {
   problem: '',
   isUnhealthy: false,
   isOnProbation: false,
+  isRateLimited: false,
   holdsCallers: false,
+  awaitsRecovery: false,
+  failingTerms: 0,
+  startMs: 0,
   stopMs: STOP_MS,
   killedTerm: -1,
   isUnused: false,

@@ -2,10 +2,9 @@
 import { hostname } from 'node:os'
 import { LOOPBACK_ONLY } from '../../add-ons/monitor/program.ts'
 import type { ForwardRecord } from '../../add-ons/monitor/program-records.ts'
-import { realEnvironment } from '../../base/env.ts'
-import { sleep } from '../../base/wait.ts'
 import type { Replicator } from '../../factory.ts'
 import { isLocalHost } from '../../net/peer-address.ts'
+import { AwakeClock } from '../awake-clock.ts'
 import type { Log } from '../log.ts'
 import { IF_SLOW, ProgramFailure } from '../program-failure.ts'
 import type { Listening } from './listeners.ts'
@@ -31,15 +30,17 @@ export interface PortWatch {
   readonly onPorts: (ports: Ports) => void
 }
 
-/** Rejects if a port stays closed, or when `done` aborts. Time is counted in checks, so a freeze is no hang. */
+/** Rejects if a port stays closed, or when `done` aborts. */
 export async function watchPorts (
   forwards: readonly ForwardRecord[], { replicator, hangSeconds, log, onPorts }: PortWatch, done: AbortSignal
 ): Promise<never> {
-  let closedMs = 0
-  let openMs = 0
+  const clock = new AwakeClock()
+  /** The time of the first of the latest checks that found a port closed; null while all are open. */
+  let closedAt: number | null = 0
+  let lastClosedAt = 0
   let wasHidden = false
   for (;;) {
-    await sleep(realEnvironment, openMs < SETTLED_MS ? OFTEN_MS : RARELY_MS, done)
+    await clock.sleep(clock.ms - lastClosedAt < SETTLED_MS ? OFTEN_MS : RARELY_MS, done)
     let states: Listening[] | null
     try {
       states = await listeningOn(forwards.map(({ target }) => target))
@@ -49,14 +50,15 @@ export async function watchPorts (
     }
     done.throwIfAborted()
     const closed = forwards.find((_, i) => states?.[i] === 'closed')
-    closedMs = closed === undefined ? 0 : closedMs + OFTEN_MS
-    openMs = closed === undefined ? openMs + OFTEN_MS : 0
     if (closed !== undefined) {
+      closedAt ??= clock.ms
+      lastClosedAt = clock.ms
       onPorts({ problem: `Its port ${closed.target} is closed`, isLoopbackOnly: false })
-      if (closedMs < 1000 * hangSeconds) continue
-      const failure = `It has not listened on port ${closed.target} for ${hangSeconds} s`
+      if (clock.ms - closedAt < 1000 * hangSeconds) continue
+      const failure = `it has not listened on port ${closed.target} for ${hangSeconds} s`
       throw new ProgramFailure(`${failure}. Check --forward, or ${IF_SLOW}`)
     }
+    closedAt = null
     const hidden = forwards.find(({ isLoopback }, i) =>
       states?.[i] === 'loopback' && (!isLoopback || hasOtherMachines(replicator)))
     if (hidden !== undefined && !wasHidden) {

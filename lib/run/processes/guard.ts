@@ -19,6 +19,8 @@ export type Beat = number | false
 export interface Exit {
   /** Such as `has exited with code 1`. */
   readonly description: string
+  /** Only for the log, because it may name a path. */
+  readonly cause?: string
   readonly code: number | null
 }
 export type Report = { readonly pid: number } | Exit
@@ -40,7 +42,7 @@ function closeInheritedFiles (): void {
 function guard ({ file, args, env, folder }: Start): void {
   const processes = new Processes(markerOf(folder))
   const command = spawn(file, args, { detached: true, stdio: 'inherit', env })
-  command.on('error', ({ message }) => { report({ description: `could not be started (${message})`, code: null }) })
+  command.on('error', ({ message }) => { report({ description: 'could not be started', cause: message, code: null }) })
   command.on('exit', (code, signal) => {
     report({ description: signal === null ? `has exited with code ${code}` : `was ended by ${signal}`, code })
   })

@@ -46,9 +46,9 @@ export class Program {
     if (guard.stdin && guard.stdout && guard.stderr) onStreams?.(guard.stdin, guard.stdout, guard.stderr)
     this.exited = new Promise(resolve => {
       guard.on('message', (report: Report) => { if (!('pid' in report)) resolve(report) })
-      guard.on('error', ({ message }) => { resolve({ description: `could not be started (${message})`, code: null }) })
+      guard.on('error', ({ message: cause }) => { resolve({ description: 'could not be started', cause, code: null }) })
       guard.on('exit', (code, signal) => {
-        resolve({ description: `has lost its guard (${signal ?? code})`, code: null })
+        resolve({ description: 'has lost its guard', cause: String(signal ?? code), code: null })
       })
     })
     this.started = new Promise(resolve => {

@@ -47,3 +47,21 @@ test(`${SWITCHOVERS} switchovers fail no short request`, { timeout: 900_000 }, a
   t.same(failures, [], `of ${acknowledged.length} requests`)
   t.same(JSON.parse(await request(hosts[0].port, '/keys') ?? ''), acknowledged.toSorted())
 })
+
+test('a request that is in progress when the handler closes the server is answered', { timeout: 300_000 }, async t => {
+  // This request ends only after the close, wherever a busy machine puts that.
+  const code = `${guide.block('stop handler')}
+    const [handle] = server.listeners('request')
+    server.removeAllListeners('request').on('request', async (request, response) => {
+      if (request.url === '/slow') console.log('slow')
+      while (request.url === '/slow' && server.listening) await sleep(10)
+      handle(request, response)
+    })`
+  const [host] = await service(t, ['--health', '/health'], { code })
+  const supervisor = host.start('alone')
+  await untilStandbys(host.machine, 0)
+  const reply = request(host.port, '/slow', 120_000)
+  await supervisor.prints(/slow/)
+  t.equal((await host.machine.steer('restart')).code, 0)
+  t.equal(await reply, 'db1 release 1')
+})

@@ -1,5 +1,5 @@
 /** The status, the probe, the gauge and the commands call a program running only while it serves. */
-import { writeFileSync } from 'node:fs'
+import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import test from 'tape'
@@ -76,7 +76,10 @@ test('callers that cannot connect to a running program make the status bad, unti
   const [host] = await service(t, [], { code })
   const supervisor = host.start('alone')
   await statusWhen(host.machine, ({ health, program }) => health === 'good' && program?.state === 'running')
-  t.equal(await request(host.port, '/', 2000), null)
+  t.equal(await request(host.port, '/', 1000), null)
+  await delay(6000)
+  t.equal((await statusWhen(host.machine, ({ program }) => program)).health, 'good', 'one caller that has given up proves nothing')
+  t.equal(await request(host.port, '/', 1000), null)
   const { summary } = await statusWhen(host.machine, ({ health }) => health === 'bad')
   t.match(summary.text, /The latest callers of db1 could not connect to the program's port/)
   process.kill(supervisor.program, 'SIGUSR2')
@@ -94,8 +97,8 @@ test('a restart fails if the program answers only its first checks', { timeout }
   t.match(text, /no answer within 3 s/)
 })
 
-test('a program that passes nowhere is moved with growing pauses, and the advice works', { timeout }, async t => {
-  const code = 'state.health = 503; setTimeout(() => { state.health = 200 }, 4000)'
+test('a program that answers nowhere is moved with growing pauses, and the advice works', { timeout }, async t => {
+  const code = 'state.isStuck = true; setTimeout(() => { state.isStuck = false }, 8000)'
   const hosts = await service(t, HEALTH, { code })
   const all = hosts.map(host => host.start('join', { flags: ['--hang-timeout', '1s'] }))
   for (const supervisor of all) {
@@ -151,4 +154,38 @@ test('a start never shows as running nowhere, and a missing standby is not calle
     return seen.add(program?.state ?? 'stopped').has('running')
   }, 120_000)
   t.same([[...seen], (await start).code], [['stopped', 'starting', 'running'], 0])
+})
+
+test('after a takeover from a program that answers nothing, the status stays bad until one passes', { timeout }, async t => {
+  const code = "state.isStuck = fs.existsSync('stuck'); setInterval(() => { state.isStuck = fs.existsSync('stuck') }, 20)"
+  const [host] = await service(t, [...HEALTH, '--hang-timeout', '15s'], { code })
+  const supervisor = host.start('alone')
+  await statusWhen(host.machine, ({ health }) => health === 'good')
+  writeFileSync(join(host.current, 'stuck'), '')
+  t.match(await supervisor.programEnds(), /\(no answer within 3 s\)\. This machine is a standby/)
+  const { health, summary } = await statusWhen(host.machine, ({ program }) => program?.state === 'starting' && program.problem.includes('no answer'))
+  t.equal(health, 'bad', summary.text)
+  rmSync(join(host.current, 'stuck'))
+  t.equal((await statusWhen(host.machine, ({ program }) => program?.state === 'running')).health, 'fair')
+})
+
+test('during a stop, the status names no machine on which only a script runs', { timeout }, async t => {
+  const hosts = await service(t)
+  for (const host of hosts) host.start()
+  const { program } = await untilStandbys(hosts[0].machine, 2)
+  const other = hosts.find(({ name }) => name !== program?.machine)!
+  t.equal((await other.machine.steer('stop')).code, 0)
+  const machines = new Set<unknown>()
+  let moments = 0
+  // The moments between a script's ticket and its record are short.
+  for (let scripts = 0; scripts < 20 && moments < 3; scripts++) {
+    const script = other.machine.exec('')
+    while (!script.hasExited) {
+      const { program } = JSON.parse(await textAt(other.machine, '/status.json')) as Status
+      machines.add(program?.machine ?? null)
+      if (program?.state === 'stopping') moments++
+    }
+  }
+  t.ok(moments > 0, `the status has shown ${moments} such moments`)
+  t.same([...machines], [null])
 })

@@ -37,7 +37,7 @@ test('every member follows the program through a takeover, until the last one ha
   for (const machine of machines) {
     const { program } = await statusWhen(machine, ({ health, program }) => health === 'good' && program?.standbys.length === 2)
     t.same({ ...program, term: 0 }, {
-      state: 'running', problem: '', isOnProbation: false, stopTimeoutMs: 30_000, killedTerm: null, machine: 'db1', term: 0, standbys: ['db2', 'db3'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: [], blockedStandbys: [], local: []
+      state: 'running', problem: '', isOnProbation: false, isRateLimited: false, awaitsRecovery: false, stopTimeoutMs: 30_000, killedTerm: null, machine: 'db1', term: 0, standbys: ['db2', 'db3'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: [], blockedStandbys: [], local: []
     })
   }
   const { code, stdout } = await db3.command(['status', db3.monitor])

@@ -1,6 +1,7 @@
 /**
  * Real programs take writes through the forwarded ports of three hosts, while switchovers, restarts, stops, scripts,
- * kills and freezes come alone and in pairs. The callers' record and the scripts' own marks decide, not the status.
+ * kills and freezes come alone and in pairs. With `--health`, a dependency also fails, and a rate limit is reached.
+ * The callers' record and the scripts' own marks decide, not the status.
  */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -10,10 +11,12 @@ import type { Test } from 'tape'
 import test from 'tape'
 import { Random } from '../../support/check/random.ts'
 import { Callers } from '../../support/program/callers.ts'
+import { setHealth, withHealthRoute } from '../../support/program/dependency.ts'
 import { Fleet, FORWARDED_PORT } from '../../support/program/fleet.ts'
 import type { Started } from '../../support/program/machines.ts'
 import type { RealProgram } from '../../support/program/real-programs.ts'
 import { dynalite, pouchdbServer } from '../../support/program/real-programs.ts'
+import { statusWhen } from '../../support/program/status.ts'
 import type { Host } from '../../support/standby/network.ts'
 import { searchSeeds } from '../../support/tier.ts'
 import { eventually, tempDirectory } from '../../support/toolkit.ts'
@@ -23,6 +26,8 @@ const ORDERS = ['switchover', 'restart', 'stop', 'script'] as const
 const FAULTS = ['kill', 'freeze'] as const
 /** The rounds in which something disturbs an order. Each order and each fault also has a round of its own. */
 const PAIRS = 8
+const HANG_SECONDS = 30
+const HEALTH = ['--health', '/health', '--hang-timeout', `${HANG_SECONDS}s`]
 /** Marks its start outside the cluster, adds 1 to its counter, prints all counters, and ends after a while. */
 const SCRIPT = `const [marks, id, ms] = process.argv.slice(1)
   require('node:fs').appendFileSync(marks, id + '\\n')
@@ -34,6 +39,7 @@ const SCRIPT = `const [marks, id, ms] = process.argv.slice(1)
 
 type Order = typeof ORDERS[number]
 type Fault = typeof FAULTS[number]
+type Round = [name: string, run: () => Promise<unknown>]
 
 function exists (pid: number): boolean {
   try {
@@ -43,11 +49,62 @@ function exists (pid: number): boolean {
   }
 }
 
-async function storm (t: Test, program: RealProgram, seed: number): Promise<void> {
+function endingsIn (fleet: Fleet): string[] {
+  return fleet.history.flatMap(one => one.events('program-ended').map(({ message }) => message))
+}
+
+/** The rounds in which the health check fails, or says nothing, while all other routes work. Two of them move the program. */
+function healthRounds (t: Test, fleet: Fleet, callers: Callers): Round[] {
+  const { hosts } = fleet.network
+  const monitor = fleet.monitorOf(hosts[0])
+
+  /** After an earlier failing status, the next move waits for ten minutes, unless the program has run for one. */
+  async function stableHost (): Promise<Host> {
+    await statusWhen(monitor, ({ program }) => program?.state === 'running' && program.failures === 0)
+    return await fleet.heal()
+  }
+  /** Outlasts `--hang-timeout`, during which the same process has to serve all callers. */
+  async function staysServed (what: string, health: string): Promise<void> {
+    await callers.untilServed()
+    const [host] = await fleet.listening() as [Host]
+    const { program: pid } = fleet.supervisorOf(host)
+    const { length } = callers.calls
+    await delay(1000 * (HANG_SECONDS + 12))
+    await callers.untilServed()
+    const failed = callers.calls.slice(length).filter(({ outcome }) => outcome !== null && outcome !== 'acknowledged')
+    const status = await statusWhen(monitor, ({ program }) => program)
+    t.same([exists(pid), failed, status.health], [true, [], health], `${what}: ${status.summary.text}`)
+    setHealth(hosts, 200)
+    await statusWhen(monitor, ({ program }) => program?.state === 'running' && !program.isRateLimited)
+  }
+
+  return [
+    ['a dependency is down for all', async () => {
+      const { name } = await stableHost()
+      setHealth(hosts, 503)
+      await statusWhen(monitor, ({ program }) => program?.state === 'unhealthy' && program.machine !== name)
+      await staysServed('the successor', 'bad')
+    }],
+    ['a dependency is down for one', async () => {
+      const host = await stableHost()
+      setHealth([host], 503)
+      await statusWhen(monitor, ({ program }) => program?.state === 'running' && program.machine !== host.name)
+      setHealth([host], 200)
+    }],
+    ['a rate limit', async () => {
+      setHealth(hosts, 429)
+      await statusWhen(monitor, ({ program }) => program?.isRateLimited)
+      await staysServed('the limited program', 'fair')
+    }]
+  ]
+}
+
+async function storm (t: Test, program: RealProgram, seed: number, hasHealthCheck: boolean): Promise<void> {
   const random = new Random(seed)
-  const marks = join(await tempDirectory(t), 'marks')
+  const folder = await tempDirectory(t)
+  const marks = join(folder, 'marks')
   writeFileSync(marks, '')
-  const fleet = await Fleet.start(t, program, ['--level', 'scripts', '--local', marks])
+  const fleet = await Fleet.start(t, withHealthRoute(program, folder), ['--level', 'scripts', '--local', marks], hasHealthCheck ? HEALTH : [])
   const { hosts, forward } = fleet.network
   const refusals: string[] = []
   const ports = await Promise.all(hosts.map(({ name }) => forward(name, FORWARDED_PORT, ({ message }) => refusals.push(message))))
@@ -108,7 +165,7 @@ async function storm (t: Test, program: RealProgram, seed: number): Promise<void
     await Promise.all([fleet.heal(), ...commands.map(({ exited }) => exited)])
   }
 
-  const rounds: Array<[string, () => Promise<unknown>]> = ORDERS.map(order => [order, () => alone(order)])
+  const rounds: Round[] = ORDERS.map(order => [order, () => alone(order)])
   for (const fault of FAULTS) {
     rounds.push([fault, async () => {
       const victim = active
@@ -123,6 +180,7 @@ async function storm (t: Test, program: RealProgram, seed: number): Promise<void
     const [order, disturbance] = [ORDERS[i % ORDERS.length] as Order, random.pick([...FAULTS, ...FAULTS, 'interruption', random.pick(ORDERS)] as const)]
     rounds.push([`${order} and ${disturbance}`, () => disturbed(order, disturbance)])
   }
+  if (hasHealthCheck) rounds.push(...healthRounds(t, fleet, callers))
   await callers.untilServed()
   for (const [name, round] of random.sample(rounds, rounds.length)) {
     await round()
@@ -142,10 +200,11 @@ async function storm (t: Test, program: RealProgram, seed: number): Promise<void
     const hasWritten = await exited === 0 || stdout !== ''
     t.ok((hasWritten ? ['1,1'] : ['0,0', '1,0', '1,1']).includes(found.join()), `${id}: exit ${await exited}, starts and writes ${found.join()}`)
   }
-  t.same(fleet.history.flatMap(one => one.events('program-ended').map(({ message }) => message)), [], 'the program has never failed')
+  const endings = endingsIn(fleet).map(message => message.includes('(status 503). It was asked to stop') ? 'a dependency' : message)
+  t.same(endings, hasHealthCheck ? ['a dependency', 'a dependency'] : [], 'the program has had no other failure')
 }
 
 for (const seed of searchSeeds(2, 2)) {
-  test(`dynalite in a storm, seed ${seed}`, { timeout }, async t => { await storm(t, dynalite(), 2 * seed) })
-  test(`pouchdb-server in a storm, seed ${seed}`, { timeout }, async t => { await storm(t, pouchdbServer(), 2 * seed + 1) })
+  test(`dynalite in a storm, seed ${seed}`, { timeout }, async t => { await storm(t, dynalite(), 2 * seed, seed % 2 === 1) })
+  test(`pouchdb-server in a storm, seed ${seed}`, { timeout }, async t => { await storm(t, pouchdbServer(), 2 * seed + 1, seed % 2 === 0) })
 }

@@ -20,8 +20,10 @@ export class Fleet {
   readonly #monitors = new Map<Host, number>()
   #words: string[] = []
 
-  /** Sets the plain program up on db1, adopts it with these further `flags`, and starts all three hosts. */
-  static async start (t: Test, { declaration, files = [], start, client }: RealProgram, flags: readonly string[]): Promise<Fleet> {
+  /** Sets the plain program up on db1, adopts it with these further `flags`, and starts all three hosts, with `runFlags` too. */
+  static async start (
+    t: Test, { declaration, files = [], start, client }: RealProgram, flags: readonly string[], runFlags: readonly string[] = []
+  ): Promise<Fleet> {
     const network = await privateNetwork(t, await tempDirectory(t))
     const [fleet, [first]] = [new Fleet(t, network), network.hosts]
     defer(t, () => { for (const host of network.hosts) host.signalAll('SIGKILL') })
@@ -39,7 +41,7 @@ export class Fleet {
     if (await adoption.exited !== 0) throw new Error(adoption.stderr)
     const peers = network.hosts.map(({ name }) => `${name}:3100`)
     const forward = `0.0.0.0:${FORWARDED_PORT}:${PROGRAM_PORT}`
-    fleet.#words = [...peers, '--cluster', JSON.parse(adoption.stdout).cluster, '--json', '--forward', forward, ...declared, '--', ...command]
+    fleet.#words = [...peers, '--cluster', JSON.parse(adoption.stdout).cluster, '--json', '--forward', forward, ...declared, ...runFlags, '--', ...command]
     await fleet.heal()
     return fleet
   }
@@ -58,6 +60,8 @@ export class Fleet {
   }
 
   supervisorOf (host: Host): Started { return this.#supervisors.get(host) as Started }
+
+  monitorOf (host: Host): { monitor: string } { return { monitor: `127.0.0.1:${this.#monitors.get(host)}` } }
 
   /** The hosts on which the program itself accepts connections. */
   async listening (): Promise<Host[]> {
@@ -92,7 +96,7 @@ export class Fleet {
       await delay(200)
       const ended = hosts.find(host => this.supervisorOf(host).hasExited)
       if (ended !== undefined) throw new Error(`The supervisor of ${ended.name} has ended by itself`)
-      programs = await Promise.all(hosts.map(host => fetch(`http://127.0.0.1:${this.#monitors.get(host)}/status.json`)
+      programs = await Promise.all(hosts.map(host => fetch(`http://${this.monitorOf(host).monitor}/status.json`)
         .then(async response => (await response.json() as Status).program, () => null)))
       if (programs[0]?.state === 'stopped') await this.steer('start', hosts[0], '--force').exited
       const [active, ...others] = await this.listening()

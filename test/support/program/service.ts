@@ -18,6 +18,11 @@ export interface Release {
 /** The usual handler. It never ends beside an event stream. */
 export const NAIVE_STOP = "process.once('SIGTERM', () => server.close(() => db.close().then(() => process.exit())))"
 
+/** The file `health` in the working directory sets the status of the health check, also for later starts. */
+export const HEALTH_FROM_FILE = `server.prependListener('request', () => {
+  state.health = (fs.existsSync('health') && Number(fs.readFileSync('health', 'utf8'))) || state.health
+})`
+
 /** `/put/KEY` stores a key. `/stuck` leaves all later requests unanswered, and `/sick` fails only the health check. */
 const programOf = (name: string, number: number, { hasWrongPort = false, code = '' }: Release): string => `
   import { createServer } from 'node:http'

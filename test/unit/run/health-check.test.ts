@@ -7,8 +7,8 @@ import type { AddressInfo } from 'node:net'
 import type { Test } from 'tape'
 import test from 'tape'
 import { freePorts } from '../../../examples/cluster/free-ports.ts'
-import type { Health, HealthCheck } from '../../../lib/run/health-check.ts'
-import { ask, watchHealth } from '../../../lib/run/health-check.ts'
+import type { HealthCheck } from '../../../lib/run/health-check.ts'
+import { ask } from '../../../lib/run/health-check.ts'
 import { readHealth } from '../../../lib/tools/command/program/health-flag.ts'
 import { certificate } from '../../interop/certificate.ts'
 import { program } from '../../support/program/forwarding.ts'
@@ -46,7 +46,7 @@ test('--health takes a path or a loopback URL, and nothing that leads elsewhere'
   t.throws(() => readHealth('/health', [], []), /Without --forward.*give a URL/)
 })
 
-test('only a status of 2xx passes, and a redirect is not followed', { timeout }, async t => {
+test('the answer is the status, and a redirect is not followed', { timeout }, async t => {
   const paths: string[] = []
   const port = await serve(t, ({ url = '' }, response) => {
     paths.push(url)
@@ -55,9 +55,9 @@ test('only a status of 2xx passes, and a redirect is not followed', { timeout },
   })
   const asked = ['/200', '/204', '/stream', '/302', '/404', '/503', '/silent']
   t.same(await Promise.all(asked.map(path => ask(read(path, port)))),
-    [null, null, null, 'status 302', 'status 404', 'status 503', 'no answer within 3 s'])
+    [200, 204, 200, 302, 404, 503, 'no answer within 3 s'])
   t.same(paths.toSorted(), asked.toSorted())
-  t.equal(await ask(read(`http://127.0.0.1:${port}/200`)), null)
+  t.equal(await ask(read(`http://127.0.0.1:${port}/200`)), 200)
 })
 
 test('a program with HTTPS passes with any certificate, but only by an https URL', { timeout }, async t => {
@@ -65,7 +65,7 @@ test('a program with HTTPS passes with any certificate, but only by an https URL
   defer(t, () => { server.close().closeAllConnections() })
   await once(server, 'listening')
   const { port } = server.address() as AddressInfo
-  for (const host of ['localhost', '127.0.0.1']) t.equal(await ask(read(`https://${host}:${port}/`)), null, host)
+  for (const host of ['localhost', '127.0.0.1']) t.equal(await ask(read(`https://${host}:${port}/`)), 200, host)
   t.equal(await ask(read('/', port)), 'ECONNRESET')
   t.equal(await ask(read(`https://127.0.0.1:${await serve(t, () => {})}/`)), 'EPROTO')
 })
@@ -77,15 +77,4 @@ test('a closed port, another protocol and an upgrade are failures', { timeout },
     const { port } = await program(t, ({ socket }) => socket.end(reply))
     t.equal(typeof await ask(read('/', port)), 'string', JSON.stringify(reply))
   }
-})
-
-test('after its first pass, a program is unhealthy from three failures in a row, and then counts as hung', { timeout }, async t => {
-  const statuses = [503, 200, 500, 500, 200]
-  let requests = 0
-  const port = await serve(t, (_, response) => response.writeHead(statuses[requests++] ?? 500).end())
-  const reports: unknown[] = []
-  const onHealth = ({ problem, isOnProbation }: Health): void => { reports.push([requests, problem === null, isOnProbation]) }
-  const error = await watchHealth({ check: read('/', port), hangSeconds: 9, onHealth }, new AbortController().signal).catch(error => error)
-  t.same(reports.slice(0, 4), [[1, false, false], [2, true, true], [5, true, false], [8, false, false]])
-  t.equal(error.message, 'It has not passed its health check for 9 s (status 500)')
 })

@@ -99,7 +99,7 @@ test('failures add up over terms, and the events stay bounded', { timeout }, asy
   let last: TermRecord | null = null
   for (let i = 0; i < 50; i++) {
     const { reporter, at } = begin(last)
-    await reporter.endAsFailed('it exited with code 1')
+    await reporter.endAsFailed({ summary: 'it exited with code 1', hasFailedCheck: false })
     last = await at(60)
   }
   t.same([last?.failures, last?.events.length], [50, 30])
@@ -116,12 +116,12 @@ test('records that were overwritten by hand are read without an error, and a pin
 
 test('the health of each state', { timeout }, async t => {
   const well: ProgramReport = {
-    state: 'running', problem: '', isOnProbation: false, stopTimeoutMs: 30_000, killedTerm: null, machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: [], blockedStandbys: [], local: []
+    state: 'running', problem: '', isOnProbation: false, isRateLimited: false, awaitsRecovery: false, stopTimeoutMs: 30_000, killedTerm: null, machine: 'db1', term: 1, standbys: ['db2'], canFailOver: true, pinnedTo: null, isUnused: false, isLoopbackOnly: false, failures: 0, exit: '', movingTo: null, stop: null, oldStandbys: [], blockedStandbys: [], local: []
   }
   const expected: Record<string, Array<Partial<ProgramReport>>> = {
     good: [{}, { local: ['./cache'] }],
-    fair: [{ state: 'starting' }, { state: 'stopping' }, { canFailOver: false }, { failures: 2 }, { isUnused: true }],
-    bad: [{ state: 'nowhere' }, { state: 'unhealthy' }, { failures: 3 }, { pinnedTo: 'db1' }, { isLoopbackOnly: true }, { state: 'stopped', stop: { at: 0, scriptOn: null, failure: '' } }]
+    fair: [{ state: 'starting' }, { state: 'stopping' }, { canFailOver: false }, { failures: 2 }, { isUnused: true }, { isRateLimited: true }],
+    bad: [{ state: 'nowhere' }, { state: 'unhealthy' }, { state: 'starting', awaitsRecovery: true }, { state: 'stopping', awaitsRecovery: true }, { failures: 3 }, { pinnedTo: 'db1' }, { isLoopbackOnly: true }, { state: 'stopped', stop: { at: 0, scriptOn: null, failure: '' } }]
   }
   for (const [health, changes] of Object.entries(expected)) {
     t.same(changes.filter(one => remarkOnProgram({ report: { ...well, ...one }, events: [], isHere: false }, 3).health !== health), [], health)
