@@ -2,19 +2,14 @@
 import { isUtf8 } from 'node:buffer'
 import { readFile } from 'node:fs/promises'
 import { withHome } from '../../add-ons/folders/location.ts'
-import { decodeFile, markedEncodingOf } from '../../files/text.ts'
+import { decodeFile } from '../../files/text.ts'
 import { readSecret } from '../../replicator/read-options.ts'
 import { UsageError } from './command.ts'
 
-/**
- * Decodes text; null for binary data, such as random bytes. Every version must draw this line alike, or peers refuse
- * each other. UTF-16 may end in an odd byte, as after `echo >>`, which is dropped.
- */
+/** Decodes text; null for bytes that are malformed as text, such as a random secret. */
 export function decode (bytes: Buffer): string | null {
-  const marked = markedEncodingOf(bytes)
-  const isUtf16 = marked === 'utf-16le' || (marked === 'utf-16be' && bytes[2] === 0)
-  if (isUtf16) return decodeFile(bytes.subarray(0, bytes.length - bytes.length % 2))
-  return isUtf8(bytes) ? decodeFile(bytes) : null
+  const text = decodeFile(bytes)
+  return isUtf8(bytes) || !text.includes('\uFFFD') ? text : null
 }
 
 /** Decodes and trims text, and converts CRLF; null for binary data. */

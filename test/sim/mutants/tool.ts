@@ -18,9 +18,16 @@ export const toolMutants: readonly Mutant[] = [
   {
     name: 'tool: the odd last byte of a secret in UTF-16 becomes a character',
     file: 'lib/tools/command/secret.ts',
-    find: ' - bytes.length % 2',
-    replace: '',
+    find: 'isUtf8(bytes) || ',
+    replace: 'bytes[0] === 0xff || isUtf8(bytes) || ',
     test: 'test/unit/tools/command/serve.test.ts'
+  },
+  {
+    name: 'tool: a restriction in a comment is ignored beside another right',
+    file: 'lib/tools/command/serve/access-line.ts',
+    find: ': namesOtherRestriction(comment, rights)',
+    replace: ': false',
+    test: 'test/unit/tools/command/access-line.test.ts'
   },
   {
     name: 'tool: a dump can be read by every user',

@@ -17,7 +17,7 @@ export function aliasesOf (secret: string, file: Buffer, lines: readonly string[
 function aloneIn (lines: readonly string[], i: number): string {
   const before = lines.slice(0, i).join('')
   const line = lines[i]?.replace(/\s+read-write/, '')
-  const after = /^([^\S\n]*(\n|$))*/.exec(lines.slice(i + 1).join(''))?.[0] ?? ''
+  const after = /^([^\S\r\n]*([\r\n]|$))*/.exec(lines.slice(i + 1).join(''))?.[0] ?? ''
   return `${before.trim() === '' ? before : ''}${line}${after}`
 }
 

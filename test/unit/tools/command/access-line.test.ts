@@ -77,8 +77,41 @@ test('a right that is named only in a comment is refused', { timeout }, async (t
   const comments = ['reports read-only', 'READONLY', '(read only)', 'sublevel=shop', 'a # read-write']
   const refused = comments.flatMap(comment => [`${hex} # ${comment}`, `${base64}\t#${comment}\r\n`])
   t.deepEqual(await wrongOf(refused.map(text => [text, 1])), [])
-  t.deepEqual(await wrongOf(comments.map(comment => [`${hex} read-write # ${comment}`, [`${hex} writes`]])), [])
   t.deepEqual(await read(`# read-only\n${hex} # all sublevels, thread-only`), [`${hex} writes`])
+})
+
+test('a line is refused if its comment names a restriction that it lacks', { timeout }, async (t) => {
+  const restrictions = {
+    'read-only': ['read-only', 'READONLY', '(read only)'],
+    'sublevel=a': ['sublevel=a', 'sublevel = a,', '(Sub-level=a)'],
+    'sublevel=ab': ['sublevel=ab', 'sublevel=ab.']
+  }
+  const meanings = {
+    'read-write': 'writes',
+    'read-only': 'reads',
+    'sublevel=a': 'writes a',
+    'read-write sublevel=ab': 'writes ab',
+    'sublevel=a read-only sublevel=ab': 'reads a ab'
+  }
+  const cases: Array<[string, Reading]> = []
+  for (const [rights, meaning] of Object.entries(meanings)) {
+    cases.push([`${hex} ${rights} # never read-write`, [`${hex} ${meaning}`]])
+    for (const [restriction, spellings] of Object.entries(restrictions)) {
+      const expected = rights.split(' ').includes(restriction) ? [`${hex} ${meaning}`] : 1
+      for (const spelling of spellings) cases.push([`${hex} ${rights} # reports ${spelling}\r\n`, expected])
+    }
+  }
+  t.deepEqual(await wrongOf(cases), [])
+  t.equal(await read(`${hex} sublevel=a # sublevel=a, and then sublevel=b`), 1, 'each of several counts')
+})
+
+test('LF, CRLF and CR each end a line, and its comment', { timeout }, async (t) => {
+  const endings = ['\n', '\r\n', '\r']
+  const cases = endings.flatMap(first => endings.flatMap((second): Array<[string, Reading]> => [
+    [`# shop${first}${hex} # orders${second}${base64} read-only${first}`, [`${hex} writes`, `${base64} reads`]],
+    [`${hex} # orders${first}# reports${second}${base64} red-only`, 3]
+  ]))
+  t.deepEqual(await wrongOf(cases), [])
 })
 
 test("a sublevel's name is no variable, and has no right joined to it", { timeout }, async (t) => {
@@ -96,7 +129,7 @@ test('the secrets of generators and of people are accepted', { timeout }, async 
     ['read-write', 'writes'],
     ['read-only', 'reads'],
     ['sublevel=a', 'writes a'],
-    ['sublevel=a\tread-write sublevel=b # read-only', 'writes a b'],
+    ['sublevel=a\tread-write sublevel=b # shop', 'writes a b'],
     ['read-only sublevel=a', 'reads a']
   ] as const
   const cases: Array<[string, string[]]> = []

@@ -29,6 +29,7 @@ const windows = (lines: string[]): string => `\uFEFF${lines.join('\r\n')}\r\n`
 const savers: Record<string, (...lines: string[]) => Buffer> = {
   unix: (...lines) => Buffer.from(`${lines.join('\n')}\n`),
   crlf: (...lines) => Buffer.from(`${lines.join('\r\n')}\r\n`),
+  cr: (...lines) => Buffer.from(`${lines.join('\r')}\r`),
   padded: (...lines) => Buffer.from(lines.map(line => `  ${line} \n\n`).join('')),
   bom: (...lines) => Buffer.from(windows(lines)),
   utf16: (...lines) => Buffer.from(windows(lines), 'utf16le'),
@@ -153,6 +154,19 @@ test('a changed file revokes each secret whose line it lacks, even if it is refu
     await eventually(() => updates.length > 1)
     t.deepEqual(updates, [valid, [old, fresh]], `${kind.option}, ${name}: ${JSON.stringify(lines)}, and back`)
   }))
+})
+
+test('a line of ASCII that is appended to UTF-16 is refused, and revokes nothing', { timeout }, async (t) => {
+  const file = join(await tempDirectory(t), 'clients')
+  await writeFile(file, savers.utf16!(old))
+  const [list, { log, lines }, stop] = [new AccessList(clientSecrets, file, [], {}), logOf(), new AbortController()]
+  await list.read()
+  await appendFile(file, `${fresh}\n`)
+  const following = list.follow(() => { t.fail('the secrets have changed') }, log, stop.signal)
+  await eventually(() => lines.length > 0)
+  stop.abort()
+  await following
+  t.match(lines[0].message, /Save it as UTF-8/)
 })
 
 test('no call takes an unexpanded variable as a secret or a token', { timeout }, async (t) => {

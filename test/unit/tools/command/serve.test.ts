@@ -27,8 +27,9 @@ test('serve: what a command line means', { timeout }, async (t) => {
 
 test('serve: secrets as people save them', { timeout }, async (t) => {
   const file = join(await tempDirectory(t), 'secret')
-  const texts = [secret, `${secret}\n`, `${secret}\r\n`, `\uFEFF${secret}\r\n`, `  ${secret} \n\n`]
-  for (const bytes of [...texts.map(text => Buffer.from(text)), Buffer.from(`\uFEFF${secret}\r\n`, 'utf16le')]) {
+  const texts = [secret, `${secret}\n`, `${secret}\r\n`, `${secret}\r`, `\uFEFF${secret}\r\n`, `  ${secret} \n\n`]
+  const utf16 = Buffer.from(`\uFEFF${secret}\r\n`, 'utf16le')
+  for (const bytes of [...texts.map(text => Buffer.from(text)), utf16, Buffer.from(utf16).swap16()]) {
     await writeFile(file, bytes)
     const both = bytes.toString() === secret ? [bytes] : [Buffer.from(secret), bytes]
     t.deepEqual(await memberSecrets(flags({ 'secret-file': [file] }), false, {}), both)
@@ -38,7 +39,8 @@ test('serve: secrets as people save them', { timeout }, async (t) => {
     t.equal(await adminToken(flags({ 'token-file': file }), {}), secret)
   }
   await writeFile(file, Buffer.concat([Buffer.from(`\uFEFF${secret}`, 'utf16le'), Buffer.from('\n')]))
-  t.equal(String((await memberSecrets(flags({ 'secret-file': [file] }), false, {}))[0]), secret, 'a newline appended to UTF-16')
+  const list = new AccessList(clientSecrets, file, [], {})
+  t.match(await list.read().then(() => 'accepted', String), /Save it as UTF-8/, 'a byte appended to UTF-16 joins no secret')
   const binary = Buffer.from(`\n${'80'.repeat(20)}\n`.replaceAll('80', '\x80'), 'latin1')
   await writeFile(file, binary)
   t.deepEqual(await memberSecrets(flags({ 'secret-file': [file] }), false, {}), [binary], 'random bytes are not trimmed')
@@ -55,7 +57,7 @@ test('serve: a wrong command line is refused before anything is made', { timeout
   const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
   const listeners = signals.flatMap(signal => process.listeners(signal))
   const root = await tempDirectory(t)
-  const files = { secret, short: 'short', variable: '$(DATABASE_PASSWORD)\r\n', cr: `# all\r${secret}\r`, typo: `${secret}x readonly`, twice: `${secret}x read-write\n${secret}x read-only` }
+  const files = { secret, short: 'short', variable: '$(DATABASE_PASSWORD)\r\n', typo: `${secret}x readonly`, twice: `${secret}x read-write\n${secret}x read-only` }
   for (const [name, text] of Object.entries(files)) await writeFile(join(root, name), text)
   const peer = '127.0.0.1:1'
   const cases: Array<[string, RegExp]> = [
@@ -76,7 +78,6 @@ test('serve: a wrong command line is refused before anything is made', { timeout
     ['@data --secret-file @secret --clients-file @secret', /must differ from the members' secret/],
     ['@data --token-file @secret --clients-file @secret', /and the admin token/],
     ...['secret', 'token', 'clients', 'data-tokens'].map((kind): [string, RegExp] => [`@data --${kind}-file @variable`, /name of a variable/]),
-    ['@data --clients-file @cr', /not with CR alone/],
     ['@data --clients-file @typo', /line 1 of .* only read-write, read-only and sublevel=NAME/],
     ['@data --clients-file @twice', /line 2 of .* is also in line 1/],
     ['@data --archive off', /leave out --archive/],
