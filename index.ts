@@ -11,6 +11,7 @@
  */
 export { Replicator } from './lib/factory.ts'
 export { ReplicatorError } from './lib/base/errors.ts'
+export { httpStatusOf } from './lib/base/http-status.ts'
 export type { ReplicatorConstructor } from './lib/factory.ts'
 export type { DatabaseReplicator } from './lib/replicator/replicator.ts'
 export type { ClientOrReplicator } from './lib/replicator/client-or-replicator.ts'

@@ -150,6 +150,9 @@ export interface ReplicatorErrorOptions {
   transaction?: string
 }
 
+/** Marks the error of a row that was valid until a hook of the application changed it. */
+export const BY_HOOK: unique symbol = Symbol('byHook')
+
 /** The `transaction` of every write that was rejected before submission. */
 export const NEVER_SUBMITTED = '0:0'
 

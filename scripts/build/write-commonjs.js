@@ -8,5 +8,6 @@ const named = require('./index.js')
 module.exports = named.Replicator
 module.exports.Replicator = named.Replicator
 module.exports.ReplicatorError = named.ReplicatorError
+module.exports.httpStatusOf = named.httpStatusOf
 `)
 writeFileSync('dist/index.d.cts', "export * from './index.js'\n")

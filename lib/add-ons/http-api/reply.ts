@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import type { ServerResponse } from 'node:http'
 import { unrefTimer } from '../../base/env.ts'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { apiStatusOf } from '../../base/http-status.ts'
 import { replyEarly } from '../monitor/early-reply.ts'
 import type { Collection } from './job.ts'
 import { jsonPieces, sizeOf } from './json-pieces.ts'
@@ -50,14 +51,6 @@ export interface Sink {
   end (last: LastLine, isRefusal?: boolean): void
 }
 
-export const statuses: Readonly<Record<string, number>> = {
-  [codes.unauthorized]: 401,
-  [codes.condition]: 409,
-  [codes.keyReused]: 409,
-  [codes.tooLarge]: 413,
-  [codes.queueFull]: 429
-}
-
 /** For `?reply=json`: one JSON object, sent at the end, so that the HTTP status reflects the outcome. */
 export class BufferedReply implements Sink {
   readonly #response: ServerResponse
@@ -100,7 +93,7 @@ export class BufferedReply implements Sink {
 
   end (last: LastLine, isRefusal = false): void {
     if (this.#response.headersSent || this.#response.destroyed) return
-    const status = 'end' in last ? 200 : statuses[last.error.code ?? ''] ?? (isRefusal ? 400 : 503)
+    const status = 'end' in last ? 200 : apiStatusOf(last.error.code) ?? (isRefusal ? 400 : 503)
     this.#flushTail()
     const items = this.#pieces.splice(0)
     const { field = items.length > 0 ? 'lines' : null } = this.#collection ?? {}

@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { codes, ReplicatorError } from '../../base/errors.ts'
+import { apiStatusOf } from '../../base/http-status.ts'
 import { onAbort } from '../../base/wait.ts'
 import { readBudgetOf } from '../serve/read-budget.ts'
 import type { ValueSizes } from '../serve/value-sizes.ts'
@@ -14,17 +15,12 @@ import { adminLimits, CONTENT_TYPE, TOKEN_HEADER } from './protocol.ts'
 import { IdleReaders } from './range-reader.ts'
 import { ReadLimiter } from './read-limiter.ts'
 import type { Sink } from './reply.ts'
-import { JSON_TYPE, refuse, Reply, statuses, BufferedReply } from './reply.ts'
+import { JSON_TYPE, refuse, Reply, BufferedReply } from './reply.ts'
 import { MemoryPool, RequestMemory } from './request-memory.ts'
 import { dataRoutes, routes } from './routes.ts'
 import { Scope } from './scope.ts'
 
 const REVOKED = 'The token was revoked'
-
-const wrongRequests = new Set<unknown>([
-  codes.changeRefused, codes.notSupported, codes.reservedKey, 'LEVEL_HOOK_ERROR',
-  codes.invalidRow, codes.invalidJob, codes.invalidCursor, codes.tableMismatch
-])
 
 /** Further error codes that imply no effect, although they carry no `outcome`. */
 const refusals = new Set<unknown>([codes.notMember, 'LEVEL_DATABASE_NOT_OPEN'])
@@ -91,7 +87,7 @@ export class AdminServer {
       // Release the discarded body's memory now, since the upload may take long.
       memory.close()
       const { code, message } = failureOf(error as ReplicatorError)
-      deny(statuses[code] ?? 400, code, message, detailsOf(error as Error))
+      deny(apiStatusOf(code) ?? 400, code, message, detailsOf(error as Error))
     } finally {
       caller.requests--
       // The end of the reply stays in memory until the client has read it.
@@ -148,7 +144,7 @@ export class AdminServer {
 
 /** Whether the request itself is invalid, so that no retry could succeed. */
 function isRefusal (error: ReplicatorError): boolean {
-  return error instanceof TypeError || error instanceof RangeError || wrongRequests.has(error.code)
+  return error instanceof TypeError || error instanceof RangeError || apiStatusOf(error.code) === 400
 }
 
 /** Gives a code also to the errors that have none, such as those of wrong arguments. */
