@@ -17,12 +17,13 @@ const causes: Readonly<Record<string, string>> = {
   EAI_AGAIN: 'no DNS server answers'
 }
 
-/** Returns a human-readable reason for a failed connection or DNS lookup. */
-export function explainFailure ({ code, message, name, syscall }: NodeJS.ErrnoException): string {
+/** Returns a human-readable reason for a failed connection or DNS lookup. A transport may have added `advice`. */
+export function explainFailure (error: NodeJS.ErrnoException & { advice?: string }): string {
+  const { code, message, name, syscall, advice } = error
   // In a DNS query, these codes refer to the DNS server.
   const isQuery = syscall?.startsWith('query') === true
   const cause = isQuery && (code === 'ECONNREFUSED' || code === 'ETIMEOUT') ? causes['EAI_AGAIN'] : causes[code ?? '']
-  if (cause !== undefined) return `${code}, ${cause}`
+  if (cause !== undefined) return `${code}, ${cause}${advice === undefined ? '' : `. ${advice}`}`
   // OpenSSL's message is a log line with source locations.
   const reason = /:SSL routines:[^:]*:([^:]+)/.exec(message)?.[1]
   return reason === undefined ? message || code || name : `${code}, ${explainTls(reason)}`

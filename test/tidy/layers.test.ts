@@ -10,7 +10,7 @@ const within = (folder: string, names: string[]): string[] => names.map(name => 
 /** From the top. A file is in the layer with the longest matching path, and imports only from that and those below. */
 const layers = [
   'bin/',
-  ...within('', ['tools/', 'run/', 'browser/', 'factory.ts', 'add-ons/', 'replicator/']),
+  ...within('', ['tools/', 'run/', 'browser/', 'factory.ts', 'add-ons/', 'net/transports/http.ts', 'replicator/']),
   ...within('replicator/', ['erasure/', 'autopilot/', 'life/', 'split-keys/', 'transactions/', 'feeds/']),
   ...within('', ['node/', 'node/scrub/', 'database/', 'net/links/', 'net/', 'store/', 'config/', 'wire/']),
   ...within('core/', ['', 'views/', 'commit/', 'catch-up/', 'log/', 'origin/', 'members/', 'model/']),

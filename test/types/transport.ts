@@ -1,4 +1,6 @@
 /** The transports take what browsers, Node.js and `ws` have, and give what the option `transport` takes. */
+import type { Server } from 'node:http'
+import type { Http2SecureServer, Http2Server } from 'node:http2'
 import { MessageChannel as NodeMessageChannel } from 'node:worker_threads'
 import express from 'express'
 import fastify from 'fastify'
@@ -12,6 +14,8 @@ import { suite } from '../../lib/tools/transport-suite/index.ts'
 import { webSocketStream, webSocketTransport } from '../../lib/net/transports/websocket.ts'
 
 const db = new MemoryLevel()
+/** The type that `serve()` of @hono/node-server returns. */
+declare const honoServer: Server | Http2Server | Http2SecureServer
 
 export function transports (): void {
   Replicator(db, { transport: webSocketTransport() })
@@ -25,6 +29,7 @@ export function transports (): void {
   attach(replicator, express().listen(3000))
   attach(replicator, fastify().server)
   attach(replicator, fastify({ https: {} }).server, { path: '/nodes' })
+  attach(replicator, honoServer)
 
   // @ts-expect-error: it needs the server, not the application
   attach(replicator, express())

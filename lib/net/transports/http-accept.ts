@@ -6,12 +6,15 @@
  * - `server.close()` waits for upgraded connections, so a program that closes its database afterwards would hang.
  */
 import type { IncomingMessage, Server as PlainServer } from 'node:http'
+import type { Http2SecureServer, Http2Server } from 'node:http2'
 import type { Server as SecureServer } from 'node:https'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { PROTOCOL } from './http-dial.ts'
 
-export type HttpServer = PlainServer<any, any> | SecureServer<any, any>
+/** An HTTP/2 server works only with TLS and `allowHTTP1`. Frameworks such as Hono have one type for all four. */
+export type HttpServer =
+  PlainServer<any, any> | SecureServer<any, any> | Http2Server<any, any, any, any> | Http2SecureServer<any, any, any, any>
 
 /** A replicator, or an exchange. */
 export interface Acceptor {
@@ -38,13 +41,21 @@ const routesByServer = new WeakMap<UpgradingServer, Routes>()
 
 /** Returns the routes of a server. The first call begins to intercept its upgrades. */
 export function routesOf (server: unknown): Routes {
-  if (!isHttpServer(server)) {
+  if (isHttpServer(server)) return routesByServer.getOrInsertComputed(server, intercept)
+  if (isHttp2Server(server)) {
     throw new TypeError(
-      "The second argument 'server' must be an http.Server or an https.Server, " +
-        "such as the result of Express's app.listen(), or Fastify's app.server"
+      "The second argument 'server' speaks only HTTP/2, which has no upgrades. Give it TLS and the option " +
+        "'allowHTTP1', in Fastify as https: { allowHTTP1: true }"
     )
   }
-  return routesByServer.getOrInsertComputed(server, intercept)
+  throw new TypeError(
+    "The second argument 'server' must be an http.Server or an https.Server, " +
+      "such as the result of Express's app.listen(), or Fastify's app.server"
+  )
+}
+
+function isHttp2Server (server: any): boolean {
+  return typeof server?.updateSettings === 'function'
 }
 
 function isHttpServer (server: any): server is UpgradingServer {

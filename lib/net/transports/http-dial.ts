@@ -16,6 +16,8 @@ interface Target {
 /** The value of the header `Upgrade`. */
 export const PROTOCOL = 'quorum-level'
 
+const HTTPS_ADVICE = 'If that server expects HTTPS, use httpTransport({ https: true })'
+
 /**
  * The dialler's end of an HTTP upgrade. It exists before the answer has arrived, so that destroying it cancels the
  * request, and the dialler's own timeout applies. Writes wait for the upgrade.
@@ -32,8 +34,12 @@ export class UpgradeStream extends Duplex {
     const options = { ...target, headers, agent: directAgent(tls !== null) }
     this.#request = tls === null ? http.request(options) : https.request({ ...tls, ...options })
     // Never removed: a malformed answer can fail the request after its response.
-    this.#request.on('error', error => { this.destroy(error) })
-    this.#request.on('response', ({ statusCode = 0 }) => { this.destroy(statusError(statusCode)) })
+    this.#request.on('error', (error: NodeJS.ErrnoException) => {
+      // A TLS server hangs up on plain text.
+      const mayNeedTls = tls === null && error.code === 'ECONNRESET'
+      this.destroy(mayNeedTls ? Object.assign(error, { advice: HTTPS_ADVICE }) : error)
+    })
+    this.#request.on('response', response => { this.destroy(statusError(response, tls !== null)) })
     this.#request.on('upgrade', (response, socket, head) => { this.#onUpgrade(response, socket, head) })
     this.#request.end()
   }
@@ -86,9 +92,17 @@ export class UpgradeStream extends Duplex {
   }
 }
 
-function statusError (statusCode: number): Error {
-  const advice = statusCode >= 500
-    ? 'Is the node behind that server running?'
-    : 'Does that server call attach(), and does each proxy forward this path and the header Upgrade?'
-  return Object.assign(new Error(`HTTP status ${statusCode}, and no upgrade. ${advice}`), { statusCode })
+function statusError ({ statusCode = 0 }: http.IncomingMessage, isSecure: boolean): Error {
+  const message = `HTTP status ${statusCode}, and no upgrade. ${adviceFor(statusCode, isSecure)}`
+  return Object.assign(new Error(message), { statusCode })
+}
+
+function adviceFor (statusCode: number, isSecure: boolean): string {
+  if (statusCode >= 500) return 'Is the node behind that server running?'
+  if (statusCode >= 300 && statusCode < 400) {
+    return `Nodes follow no redirects. ${isSecure ? 'Give the final address and path' : `${HTTPS_ADVICE} and its HTTPS port`}`
+  }
+  const advice = 'Does that server call attach(), and does each proxy forward this path and the header Upgrade?'
+  // nginx and Caddy answer plain text on an HTTPS port with 400.
+  return statusCode === 400 && !isSecure ? `${advice} ${HTTPS_ADVICE}` : advice
 }

@@ -4,6 +4,7 @@
  */
 import type { ConnectionOptions } from 'node:tls'
 import { checked, optional, optionsOf, protective } from '../../base/options.ts'
+import { checkListenOrder } from '../../replicator/listen-order.ts'
 import type { Transport } from '../transport.ts'
 import type { Acceptor, HttpServer } from './http-accept.ts'
 import { routesOf } from './http-accept.ts'
@@ -71,7 +72,7 @@ export function httpTransport (options: HttpTransportOptions = {}): Transport {
 
 /**
  * Passes the connections of `httpTransport()` from a server to a replicator, or to an exchange. The server handles all
- * other requests and upgrades as before.
+ * other requests and upgrades as before. It must listen before the program waits for the replicator.
  *
  * @example
  * attach(replicator, app.listen(3000))
@@ -87,8 +88,10 @@ export function attach (replicator: Acceptor, server: HttpServer, options: Attac
   }
   const route = { acceptor: replicator }
   routes.set(path, route)
+  const stopChecking = checkListenOrder(replicator, server)
   const close = async (): Promise<void> => {
     if (routes.get(path) === route) routes.delete(path)
+    stopChecking()
   }
   return { close, [Symbol.asyncDispose]: close }
 }
