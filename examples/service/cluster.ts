@@ -7,35 +7,36 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 
-const { PORT = '3001', HTTP_PORT = '8081', DATA = './data', ADMIN_TOKEN = randomBytes(32).toString('hex') } = process.env
+const newSecret = (): string => randomBytes(32).toString('hex')
+const { PORT = '8081', DATA = './data', SECRET = newSecret(), ADMIN_TOKEN = newSecret() } = process.env
 const host = '127.0.0.1'
 const main = fileURLToPath(new URL('main.ts', import.meta.url))
-const nodes = ['a', 'b', 'c'].map((name, i) => ({ name, port: Number(PORT) + i, httpPort: Number(HTTP_PORT) + i }))
+const nodes = ['a', 'b', 'c'].map((name, i) => ({ name, port: Number(PORT) + i }))
 
 const tokenFile = join(DATA, 'admin-token')
 await mkdir(DATA, { recursive: true })
 await writeFile(tokenFile, ADMIN_TOKEN, { mode: 0o600 })
-console.log(`For admin commands: npx quorum-level members ${host}:${HTTP_PORT}/monitor --token-file ${tokenFile}`)
+console.log(`For admin commands: npx quorum-level members ${host}:${PORT}/monitor --token-file ${tokenFile}`)
 
 const ending = new AbortController()
 for (const signal of ['SIGTERM', 'SIGINT'] as const) process.on(signal, () => { ending.abort() })
 
-await Promise.all(nodes.map(async ({ name, port, httpPort }) => {
+await Promise.all(nodes.map(async ({ name, port }) => {
   const env = {
     ...process.env,
+    SECRET,
     ADMIN_TOKEN,
     NAME: name,
     NODES: nodes.map(({ port }) => `${host}:${port}`).join(),
-    MONITORS: nodes.map(({ httpPort }) => `http://${host}:${httpPort}/monitor`).join(),
+    MONITORS: nodes.map(({ port }) => `http://${host}:${port}/monitor`).join(),
     HOST: host,
     BIND: host,
     PORT: String(port),
-    HTTP_PORT: String(httpPort),
     DATA: join(DATA, name)
   }
   while (!ending.signal.aborted) {
     const child = spawn(process.execPath, [...process.execArgv, main], { env, stdio: 'inherit' })
-    console.log(`${name} starts at http://${host}:${httpPort}, as process ${child.pid}`)
+    console.log(`${name} starts at http://${host}:${port}, as process ${child.pid}`)
     const stop = (): void => { child.kill() }
     ending.signal.addEventListener('abort', stop)
     const [code] = await once(child, 'exit') as [number | null]

@@ -9,7 +9,7 @@ spec:
   publishNotReadyAddresses: true
   selector: { app: shop }
   ports:
-    - { name: nodes, port: 3000 }
+    - { name: nodes, port: 8080 }
     - { name: monitor, port: 9000 }
 ---
 # For users: only the pods that are ready, and not the monitor.
@@ -69,7 +69,7 @@ spec:
             - name: NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - { name: HOST, value: $(NAME).shop-nodes }
-            - { name: NODES, value: "shop-0.shop-nodes:3000,shop-1.shop-nodes:3000,shop-2.shop-nodes:3000" }
+            - { name: NODES, value: "shop-0.shop-nodes:8080,shop-1.shop-nodes:8080,shop-2.shop-nodes:8080" }
             # For autopilot: as many as `replicas`. To scale down, first roll out a lower value.
             - { name: MEMBERS, value: "3" }
             # Add this key after the first start: then pods with empty volumes never found a second cluster.
@@ -107,7 +107,7 @@ spec:
             periodSeconds: 10
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /monitor/readyz, port: 9000 }
+            httpGet: { path: /readyz, port: 9000 }
             periodSeconds: 2
           volumeMounts:
             - { name: data, mountPath: /data }

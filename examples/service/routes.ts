@@ -5,6 +5,7 @@ import type { ErrorRequestHandler, Router } from 'express'
 import { rateLimit } from 'express-rate-limit'
 import session from 'express-session'
 import { Keyv } from 'keyv'
+import { httpStatusOf } from 'quorum-level'
 import { KeyvStore } from 'quorum-level/keyv'
 import { live } from 'quorum-level/live'
 import { RateLimitStore } from 'quorum-level/rate-limit'
@@ -21,12 +22,15 @@ const MINUTE_MS = 60_000
 
 /**
  * Each request may be repeated, here or on another node, if it got 503 or no answer. Cookies are signed with the first of
- * the `secrets`, and accepted with any.
+ * the `secrets`, and accepted with any. `closing` ends the live streams, for which the server would otherwise wait.
  */
-export function routes (shop: Shop, secrets: [string, ...string[]], loginsPerMinute: number): Router {
+export function routes (
+  shop: Shop, secrets: [string, ...string[]], loginsPerMinute: number, closing?: AbortSignal
+): Router {
   const { replicator } = shop
   const derive = (secret: string, purpose: string): string => createHmac('sha256', secret).update(purpose).digest('hex')
   const streams = live(replicator, { secret: derive(secrets[0], 'live') })
+  closing?.addEventListener('abort', () => { streams.close() })
   const cache = new Keyv<Record<string, number>>(new KeyvStore(replicator))
   const store = new SessionStore(replicator, { session })
   const sessions = session({
@@ -106,9 +110,11 @@ export function routes (shop: Shop, secrets: [string, ...string[]], loginsPerMin
   return router.use(answerError)
 }
 
-/** The database could not do it now, and another node may. Express answers all other errors. */
+/** Answers the errors of the database, and leaves all others to Express. */
 const answerError: ErrorRequestHandler = (error, _request, response, next) => {
-  const { code, message } = error as NodeJS.ErrnoException
-  if (response.headersSent || !String(code).startsWith('LEVEL_')) next(error)
-  else response.status(503).set('retry-after', '1').json({ code, message })
+  const status = httpStatusOf(error)
+  if (response.headersSent || status === undefined) return next(error)
+  if (status === 500) console.error(error)
+  if (status === 429 || status === 503) response.set('retry-after', '1')
+  response.status(status).json({ code: error.code })
 }

@@ -22,7 +22,6 @@ export class Shop {
   readonly counters: AnyLevel<string, number>
   readonly reports: AnyLevel<string, Report>
   readonly #welcomes: Queue<{ user: string, name: string }>
-  #indexing: Promise<void> | undefined
 
   constructor (replicator: Replicator) {
     const { db } = replicator
@@ -37,7 +36,6 @@ export class Shop {
   /** False: somebody else has this name. The caller makes the id, so whoever asks again is no second user. */
   async signUp (id: string, name: string): Promise<boolean> {
     const { users, counters } = this
-    await this.#indexReady()
     return await this.replicator.transaction(async tx => {
       const user = await users.get(id, { tx })
       if (user !== undefined) return user.name === name
@@ -55,7 +53,6 @@ export class Shop {
 
   /** The id of the user with this name, in any case. */
   async idOf (name: string): Promise<string | undefined> {
-    await this.#indexReady()
     const { keys } = await this.users.find('byName', { eq: [name.toLowerCase()] })
     return keys[0]
   }
@@ -94,14 +91,5 @@ export class Shop {
       const [users = 0, visits = 0] = await tx.getMany(['users', 'visits'], { db: counters })
       tx.put(period, { users, visits, by }, { db: reports })
     })
-  }
-
-  /** Resolves when every user is in the index. After a failure, the next call tries again. */
-  #indexReady (): Promise<void> {
-    this.#indexing ??= this.users.ready().catch((error: unknown) => {
-      this.#indexing = undefined
-      throw error
-    })
-    return this.#indexing
   }
 }

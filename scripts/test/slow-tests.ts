@@ -38,7 +38,7 @@ cluster/faults lib/core
 cluster/greedy-clients lib/add-ons/serve
 cluster/http-api lib/add-ons/http-api
 cluster/http-python lib/add-ons/http-api
-cluster/http-servers lib/net/transports docs/embedding.md
+cluster/http-servers lib/net/transports docs/web-server.md
 cluster/images lib/node/images lib/store/leveldb
 cluster/jobs lib/add-ons/lock
 cluster/kubernetes lib/tools/command/serve lib/replicator/autopilot examples/data-nodes examples/service docs/deploying.md
@@ -86,11 +86,12 @@ cluster/workers lib/add-ons/client/index.ts lib/add-ons/lock examples/pm2
 fuzz/connection lib/net
 fuzz/decoders lib/wire
 fuzz/liar lib/core
+interop/better-auth examples/better-auth lib/add-ons/table
 interop/child-process lib/net
 interop/client-process lib/add-ons/client lib/add-ons/serve
 interop/global-websocket lib/net
 interop/http-frameworks lib/net/transports
-interop/http-nginx lib/net/transports docs/embedding.md
+interop/http-nginx lib/net/transports examples/transports/README.md
 interop/level-releases lib/database lib/replicator/split-keys
 interop/message-port lib/net
 interop/process-kinds

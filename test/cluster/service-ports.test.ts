@@ -20,8 +20,8 @@ test('with MONITOR_PORT, users do not reach the monitor, and the probes do', { t
   t.deepEqual([...manifest.matchAll(/targetPort: (\d+)/g)].map(([, port]) => port === own), [false], 'the service for users does not')
 
   const directory = await mkdtemp(join(tmpdir(), 'quorum-level-service-'))
-  const [node, users, monitor] = (await freePorts(3)).map(String)
-  const env = { ...process.env, HOST: '127.0.0.1', BIND: '127.0.0.1', NODES: `127.0.0.1:${node}`, PORT: node, HTTP_PORT: users, MONITOR_PORT: monitor, DATA: directory }
+  const [users, monitor] = (await freePorts(2)).map(String)
+  const env = { ...process.env, HOST: '127.0.0.1', BIND: '127.0.0.1', NODES: `127.0.0.1:${users}`, PORT: users, MONITOR_PORT: monitor, DATA: directory }
   const child = spawn(process.execPath, [join(bundle({ main: 'examples/service/main.ts' }), 'main.js')], { env, stdio: ['ignore', 'ignore', 'inherit'] })
   const exit = once(child, 'exit')
   t.teardown(async () => {
@@ -30,7 +30,7 @@ test('with MONITOR_PORT, users do not reach the monitor, and the probes do', { t
     await rm(directory, { recursive: true })
   })
   const statusOf = async (port: string | undefined, path = ''): Promise<number> => (await fetch(`http://127.0.0.1:${port}${path}`)).status
-  while (child.exitCode === null && await statusOf(monitor, '/monitor/readyz').catch(() => 0) !== 200) await delay(50)
+  while (child.exitCode === null && await statusOf(monitor, '/readyz').catch(() => 0) !== 200) await delay(50)
 
   for (const [, path] of probes) t.equal(await statusOf(monitor, path), 200, path)
   t.deepEqual([await statusOf(monitor, '/monitor/status.json'), await statusOf(users, '/monitor/status.json')], [200, 404])

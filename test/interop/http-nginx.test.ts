@@ -1,4 +1,4 @@
-/** `httpTransport()` through nginx, with the location of docs/embedding.md. */
+/** `httpTransport()` through nginx, with the location of examples/transports/README.md. */
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
@@ -17,7 +17,7 @@ import { authority } from './certificate.ts'
 
 const timeout = 300_000
 const { cert: ca, issue } = authority()
-const location = manual('docs/embedding.md').block('nginx')
+const location = manual('examples/transports/README.md').block('nginx')
 
 /** Starts nginx with one port for each target, and returns their addresses. */
 async function startProxy (t: Test, targets: readonly Address[], isSecure: boolean): Promise<Address[]> {

@@ -49,16 +49,19 @@ export async function pm2In (
   return pm2
 }
 
-let compiled: string | null = null
+const compiledByEntries = new Map<string, string>()
 
 /**
- * A folder in which `quorum-level/client` and `quorum-level/lock` are installed. `parent` must be within the
- * repository, where their dependencies are.
+ * A folder in which these entry points of `quorum-level` are installed. `parent` must be within the repository, where
+ * their dependencies are.
  */
-export async function application (t: Test, parent = resolve('.tmp')): Promise<string> {
+export async function application (
+  t: Test, parent = resolve('.tmp'), entries: readonly string[] = ['', '/client', '/lock']
+): Promise<string> {
   const sources = entryPoints('.')
-  const files = ['client', 'lock'].map(name => sources.get(`quorum-level/${name}`) as string)
-  compiled ??= bundle(Object.fromEntries(files.map(file => [file.replace(/\.ts$/, ''), file])))
+  const files = entries.map(entry => sources.get(`quorum-level${entry}`) as string)
+  const compiled = compiledByEntries.getOrInsertComputed(entries.join(), () =>
+    bundle(Object.fromEntries(files.map(file => [file.replace(/\.ts$/, ''), file]))))
   const directory = await mkdtemp(join(parent, 'app-'))
   defer(t, () => rm(directory, { recursive: true, force: true, maxRetries: 5 }))
   const installed = join(directory, 'node_modules', 'quorum-level')

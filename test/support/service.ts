@@ -26,7 +26,7 @@ export class Service {
 
   static async start (t: Test, names = ['db1', 'db2', 'db3']): Promise<Service> {
     const directory = await mkdtemp(join(tmpdir(), 'quorum-level-service-'))
-    const service = new Service(directory, names, await freePorts(2 * names.length))
+    const service = new Service(directory, names, await freePorts(names.length))
     t.teardown(async () => {
       for (const i of names.keys()) await service.kill(i)
       await rm(directory, { recursive: true, force: true })
@@ -38,19 +38,17 @@ export class Service {
 
   private constructor (directory: string, names: readonly string[], ports: readonly number[]) {
     this.directory = directory
-    const [own, http] = [ports.slice(0, names.length), ports.slice(names.length)]
-    this.urls = http.map((port) => `http://127.0.0.1:${port}`)
+    this.urls = ports.map((port) => `http://127.0.0.1:${port}`)
     this.#nodes = names.map((name, i) => ({
       child: null,
       env: {
         ADMIN_TOKEN,
         NAME: name,
-        NODES: own.map((port) => `127.0.0.1:${port}`).join(),
+        NODES: ports.map((port) => `127.0.0.1:${port}`).join(),
         MONITORS: this.urls.map((url) => `${url}/monitor`).join(),
         HOST: '127.0.0.1',
         BIND: '127.0.0.1',
-        PORT: String(own[i]),
-        HTTP_PORT: String(http[i]),
+        PORT: String(ports[i]),
         DATA: join(directory, name),
         SECRET: 'what only the nodes know of',
         BACKUP: this.backup,
@@ -86,7 +84,7 @@ export class Service {
   /** Resolves when a load balancer would send to it. */
   async ready (i: number): Promise<void> {
     for (;;) {
-      const response = await fetch(`${this.urls[i]}/monitor/readyz`).catch(() => null)
+      const response = await fetch(`${this.urls[i]}/readyz`).catch(() => null)
       if (response?.ok === true) return
       await delay(100)
     }

@@ -6,9 +6,9 @@ import { listFiles, readSource, walk } from './source.ts'
 
 const timeout = 30_000
 
-/** The sections of docs/reference/errors.md, by their headings. */
+/** The sections of the codes in docs/reference/errors.md, by their headings. */
 function headings (): Map<string, string> {
-  return new Map(readFileSync('docs/reference/errors.md', 'utf8').split('\n## ').slice(1).map((section) => {
+  return new Map(readFileSync('docs/reference/errors.md', 'utf8').split('\n## ').slice(1).filter(section => !section.startsWith('`httpStatusOf(')).map((section) => {
     const [heading = '', ...lines] = section.split('\n')
     return [heading, lines.join('\n')]
   }))

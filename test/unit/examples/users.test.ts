@@ -11,6 +11,7 @@ test('of three nodes that want the same name, one gets it', { timeout }, async (
   const won = await until(Promise.all(cluster.machines.map(({ replicator }, i) => new Shop(replicator).signUp(`${i}`, names[i]!))))
   t.deepEqual(won.filter(Boolean), [true])
   const shop = new Shop(a.replicator)
+  await until(shop.users.ready())
   t.equal(await until(shop.idOf('aNN')), `${won.indexOf(true)}`)
   t.equal(await until(shop.counters.get('users')), 1)
 })
