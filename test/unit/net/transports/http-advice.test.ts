@@ -41,15 +41,15 @@ async function besideListeningPeer (t: Test): Promise<ReplicatorOptions & Addres
 
 test("requests of our own ignore a proxy's global agent", { timeout }, async t => {
   for (const module of [http, https]) {
-    const { Agent, globalAgent } = module
+    const { globalAgent } = module
     // As the agents of https-proxy-agent, which need their URL.
-    module.globalAgent = new class extends Agent {
+    module.globalAgent = new class extends https.Agent {
       readonly proxy: string
       constructor (url: URL) {
         super()
         this.proxy = url.href
       }
-    }(new URL(`http://${host}`)) as https.Agent
+    }(new URL(`http://${host}`))
     defer(t, () => { module.globalAgent = globalAgent })
   }
   const plain = http.createServer(answer(200))
@@ -66,14 +66,14 @@ test("requests of our own ignore a proxy's global agent", { timeout }, async t =
 })
 
 test('a dial in plain text suggests HTTPS where the server may expect it, and only there', { timeout }, async t => {
-  const cases = [
+  const cases: Array<{ server: http.Server, isSuggested: boolean, tls?: object }> = [
     { server: https.createServer(identity), isSuggested: true },
     ...[301, 302, 307, 308, 400].map(status => ({ server: http.createServer(answer(status)), isSuggested: true })),
     ...[404, 502].map(status => ({ server: http.createServer(answer(status)), isSuggested: false })),
     ...[308, 400].map(status => ({ server: https.createServer(identity, answer(status)), isSuggested: false, tls: { ca } }))
   ]
-  for (const { server, isSuggested, ...rest } of cases) {
-    const transport = httpTransport({ https: 'tls' in rest && rest.tls })
+  for (const { server, isSuggested, tls = false } of cases) {
+    const transport = httpTransport({ https: tls })
     const node = startNode(t, { role: 'observer', peers: [await listen(t, server)], transport })
     const [{ message }] = await once(node, 'error')
     t.equal(message.includes('https: true'), isSuggested, message)
