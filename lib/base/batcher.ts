@@ -1,5 +1,7 @@
 import { assert } from './errors.ts'
 import { mergeWatcher } from './merge-watcher.ts'
+import type { Meter } from './meter.ts'
+import { currentMeter, withMeters } from './meter.ts'
 
 /** The result with which `together()` asks to run a call alone. */
 export const ALONE = Symbol('alone')
@@ -18,6 +20,8 @@ export interface BatchPolicy<Item, Result> {
 
 interface Batch<Item, Result> {
   readonly items: Item[]
+  /** The meters of those calls that are traced. */
+  readonly meters: Meter[]
   size: number
   /** Null if each call runs alone. */
   readonly results: Promise<Awaited<ReturnType<BatchPolicy<Item, Result>['together']>> | null>
@@ -43,6 +47,8 @@ export class Batcher<Item, Result> {
     const { items } = this.#open
     const index = items.push(item) - 1
     this.#open.size += size
+    const meter = currentMeter()
+    if (meter !== undefined) this.#open.meters.push(meter)
     return this.#open.results.then(results => {
       if (results !== null && results[index] !== ALONE) return results[index] as Result
       const alone = policy.alone(item)
@@ -53,17 +59,18 @@ export class Batcher<Item, Result> {
 
   #newBatch (): Batch<Item, Result> {
     const items: Item[] = []
+    const meters: Meter[] = []
     const results: Batch<Item, Result>['results'] = new Promise(resolve => {
       this.#policy.schedule(() => {
         if (this.#open?.items === items) this.#open = null
         if (items.length === 1) return resolve(null)
-        this.#policy.together(items).then(resolve, error => {
+        withMeters(meters, () => this.#policy.together(items)).then(resolve, error => {
           mergeWatcher()?.onDropped(error, [items])
           resolve(null)
         })
       })
     })
-    return { items, size: 0, results }
+    return { items, meters, size: 0, results }
   }
 }
 

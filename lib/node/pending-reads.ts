@@ -1,4 +1,5 @@
 import type { Environment } from '../base/env.ts'
+import { currentMeter } from '../base/meter.ts'
 import { nextTurnOf, PositionWaits } from '../base/wait.ts'
 import type { Core } from '../core/core.ts'
 import { Operations } from '../core/model/operations.ts'
@@ -93,7 +94,9 @@ export class PendingReads {
     if (position <= core.visible) return this.#yield()
     this.onChange()
     const cuts = this.#cuts = core.cuts
-    return this.queue.reach(position, undefined, this.#options).then(isDue => {
+    const waiting = this.queue.reach(position, undefined, this.#options)
+    currentMeter()?.onWait(waiting)
+    return waiting.then(isDue => {
       if (!isDue) throw this.#timeoutError()
       return core.cuts === cuts
     })

@@ -1,28 +1,24 @@
-/** Publishes the calls of clients with `node:diagnostics_channel`. See "Tracing" in `docs/reference/client.md`. */
+/** Publishes the calls of clients. See "Tracing" in `docs/reference/stats.md`. */
+import { currentMeter } from '../../base/meter.ts'
+import { CallChannel } from '../../base/tracing.ts'
 
 export type TracedOperation =
   'get' | 'getMany' | 'hasMany' | 'iterator' | 'write' | 'transaction' | 'increment' | 'timeLeft' | 'sync' | 'ready'
 
 export type Trace = <Result>(operation: TracedOperation, call: () => Promise<Result>) => Promise<Result>
 
-// Not imported: a client also runs where this module does not exist.
-const diagnostics = globalThis.process?.getBuiltinModule?.('node:diagnostics_channel')
-const channel = diagnostics?.tracingChannel?.('quorum-level:client')
+const channel = new CallChannel('client')
 
 /** `address` returns the most recently connected node's address. */
 export function tracer (client: object, address: () => string | undefined): Trace {
-  async function publish<Result> (operation: TracedOperation, call: () => Promise<Result>): Promise<Result> {
+  function publish<Result> (operation: TracedOperation, call: () => Promise<Result>): Promise<Result> {
     const context: { client: object, operation: TracedOperation, address?: string | undefined } = { client, operation }
-    let result: Result | undefined
-    // Return nothing here: the channel would publish the result, which is user data.
-    await channel?.tracePromise(async () => {
-      try {
-        result = await call()
-      } finally {
-        context.address = address()
-      }
-    }, context)
-    return result as Result
+    return channel.publish(context, call, () => { context.address = address() })
   }
-  return (operation, call) => channel?.hasSubscribers === true ? publish(operation, call) : call()
+  return (operation, call) => {
+    const result = channel.hasSubscribers ? publish(operation, call) : call()
+    // A transaction also runs its function, so it reports its waits by itself.
+    if (operation !== 'transaction') currentMeter()?.onWait(result)
+    return result
+  }
 }

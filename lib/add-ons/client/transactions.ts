@@ -110,6 +110,13 @@ export class RemoteTransactions implements ChainHost {
     return late.code === codes.conflict ? late : error
   }
 
+  #connect (callers: readonly ClientCall[]): Promise<Connection> {
+    const { deadline, signal } = (callers[0] as ClientCall).call
+    const connecting = this.session.connector.connected(deadline, signal)
+    for (const { call } of callers) call.meter?.onWait(connecting)
+    return connecting
+  }
+
   /** Waits for a slot and a connection until the first call's deadline. */
   async #runChain (lane: ClientLane, callers: ClientCall[]): Promise<void> {
     const { connector, tickets } = this.session
@@ -118,7 +125,7 @@ export class RemoteTransactions implements ChainHost {
     let slot: number | undefined
     try {
       slot = await tickets.slots.take(call.deadline, () => call.signal, call.isOfAdapter)
-      const connection = connector.open ?? await connector.connected(call.deadline, call.signal)
+      const connection = connector.open ?? await this.#connect(callers)
       await new Chain(this, lane, callers, connection, slot).run()
     } catch (error) {
       first.end({ error: withOutcome(error, 'aborted') })

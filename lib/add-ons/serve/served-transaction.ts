@@ -1,6 +1,6 @@
 import { codes, ReplicatorError } from '../../base/errors.ts'
 import type { TransactionView } from '../../database/transaction-view.ts'
-import { EARLIER_RUNS, ON_CHANGED, ONCE, TurnRequest } from '../../replicator/transactions/call.ts'
+import { EARLIER_RUNS, ON_CHANGED, ONCE, TurnRequest, UNTRACED } from '../../replicator/transactions/call.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
 import { WireError } from '../../wire/bytes.ts'
 import type { ArgsOf, RunVerdict, WriteResult } from '../../wire/client-messages.ts'
@@ -45,6 +45,7 @@ export class ServedTransaction implements HeldResource {
       signal: this.#controller.signal,
       idempotencyKey: idempotencyKey === '' ? undefined : idempotencyKey,
       [ONCE]: isOnce,
+      [UNTRACED]: true,
       [ON_CHANGED]: onChanged,
       // The node cannot tell a first attempt from a chain whose functions have already run once.
       [EARLIER_RUNS]: 1

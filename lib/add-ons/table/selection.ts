@@ -1,3 +1,4 @@
+import { currentMeter } from '../../base/meter.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Row } from './keys.ts'
 import { parseRow } from './keys.ts'
@@ -153,6 +154,7 @@ export class Selection {
   }
 
   #passes (row: Row): boolean {
+    currentMeter()?.onRow()
     const { filter } = this.#callbacks
     const result = filter === undefined || filter(row)
     // A promise would count as true, and `delMany()` would delete every row.

@@ -111,6 +111,7 @@ export class WriteBatcher {
   }
 
   #alone (call: Call): Promise<unknown> {
+    if (call.attempts > 0) call.meter?.onAttempt(true)
     const options = { [UNTRACED]: true, timeoutMs: this.#timeoutOf([call]) }
     return this.#storage.transaction(async tx => await call.fn(tx), options)
   }
@@ -130,6 +131,7 @@ export class WriteBatcher {
     try {
       return await this.#storage.transaction(async tx => {
         results = undefined
+        for (const call of calls) call.attempts++
         const settled = await Promise.allSettled(calls.map(call => call.context(() => call.fn(tx))))
         settled.forEach((each, i) => {
           if (each.status === 'rejected') mergeWatcher()?.onDropped(each.reason, [calls[i] as Call])

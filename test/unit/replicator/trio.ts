@@ -47,6 +47,13 @@ export class Switchboard {
     this.#refused.delete(`${from}-${to}`)
   }
 
+  /** Holds up one direction of each connection of this port, until the returned function is called. */
+  hold (port: number): () => void {
+    const held = [...this.#streams].filter(([, ends]) => ends.includes(port)).map(([stream]) => stream)
+    for (const stream of held) stream.cork()
+    return () => { for (const stream of held) stream.uncork() }
+  }
+
   unplug (port: number): void {
     for (const other of this.#members.keys()) {
       this.refuse(port, other)

@@ -1,0 +1,102 @@
+/** Publishes the calls of tables. See "Tracing" in `docs/reference/stats.md`. */
+import { CallChannel, CallMeter } from '../../base/tracing.ts'
+import type { Table } from './table.ts'
+
+type Method = (this: Table, ...args: unknown[]) => any
+/** The methods that return a promise. */
+type Operation =
+  { [Name in keyof Table]: Table[Name] extends (...args: any[]) => Promise<unknown> ? Name : never }[keyof Table]
+
+interface Rule {
+  /** Whether the first argument names an index. */
+  readonly hasIndex?: true
+  /** The number of rows that a call with this result has returned, counted or written. */
+  readonly rowsOf: (result: any) => number
+}
+
+const one = (): number => 1
+const none = (): number => 0
+
+/** The compiler demands a rule for each new method. */
+const rules: Record<Operation, Rule> = {
+  get: { rowsOf: one },
+  getMany: { rowsOf: (rows: unknown[]) => rows.filter(row => row !== undefined).length },
+  getBy: { rowsOf: one, hasIndex: true },
+  find: { rowsOf: ({ rows }: { rows: unknown[] }) => rows.length, hasIndex: true },
+  count: { rowsOf: Number, hasIndex: true },
+  insert: { rowsOf: one },
+  put: { rowsOf: one },
+  update: { rowsOf: one },
+  upsert: { rowsOf: one },
+  del: { rowsOf: Number },
+  putMany: { rowsOf: Number },
+  updateMany: { rowsOf: Number, hasIndex: true },
+  delMany: { rowsOf: Number, hasIndex: true },
+  ready: { rowsOf: none },
+  indexes: { rowsOf: none },
+  check: { rowsOf: none },
+  drop: { rowsOf: none, hasIndex: true }
+}
+
+const channel = new CallChannel('table')
+
+/** Wraps the methods of the class. Without a subscriber, a wrapper only calls its method. */
+export function traceCalls (prototype: object, nameOf: (table: Table) => string): void {
+  const methods = prototype as Record<Operation | 'iterate', Method>
+  for (const [operation, { hasIndex, rowsOf }] of Object.entries(rules) as Array<[Operation, Rule]>) {
+    const method = methods[operation]
+    methods[operation] = function (...args) {
+      if (!channel.hasSubscribers) return method.apply(this, args)
+      const meter = new CallMeter()
+      const call = (): Promise<unknown> => meter.run(() => method.apply(this, args))
+      return publish(nameOf(this), operation, hasIndex && args[0], meter, call, rowsOf)
+    }
+  }
+  const { iterate } = methods
+  methods.iterate = function (...args) {
+    const rows: AsyncGenerator<unknown> = iterate.apply(this, args)
+    return channel.hasSubscribers ? publishIteration(nameOf(this), args[0], rows) : rows
+  }
+}
+
+function publish (
+  table: string, operation: string, given: unknown, meter: CallMeter, call: () => Promise<unknown>,
+  rowsOf: Rule['rowsOf']
+): Promise<unknown> {
+  // Any other first argument is a mistake, and may be a key.
+  const index = typeof given === 'string' ? given : undefined
+  const context = { table, operation, index, examined: 0, returned: 0, attempts: 0, waitedMs: 0 }
+  return channel.publish(context, call, result => {
+    meter.end()
+    context.returned = result === undefined ? 0 : rowsOf(result)
+    // Only queries that test their rows report each of them. Gets and counts examine what they return.
+    context.examined = Math.max(meter.rows, context.returned)
+    context.attempts = meter.attempts
+    context.waitedMs = meter.waitedMs
+  })
+}
+
+/** Publishes a whole iteration as one call. The body of the caller's loop runs outside its meter. */
+async function * publishIteration (
+  table: string, index: unknown, rows: AsyncGenerator<unknown>
+): AsyncGenerator<unknown> {
+  const meter = new CallMeter()
+  const ended = Promise.withResolvers<number>()
+  // The caller gets the error from the iteration.
+  publish(table, 'iterate', index, meter, () => ended.promise, Number).catch(() => {})
+  let count = 0
+  try {
+    while (true) {
+      const { done, value } = await meter.run(() => rows.next())
+      if (done === true) return
+      count++
+      yield value
+    }
+  } catch (error) {
+    ended.reject(error)
+    throw error
+  } finally {
+    ended.resolve(count)
+    await rows.return(undefined)
+  }
+}
