@@ -150,6 +150,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/add-ons/queue/revival-order': ['each job comes once, and each group in order', 'the command revives all dead jobs in the order'],
   'unit/add-ons/serve/pieces': ['pieces of any size are joined'],
   'unit/add-ons/table/call-order': ['random calls in Promise.all() equal the same', 'functions and schemas may await any read of the'],
+  'unit/add-ons/table/client-count': ['random counts'],
   'unit/add-ons/table/formats': ALL,
   'unit/add-ons/table/large-rows': ['rows of mixed sizes'],
   'unit/add-ons/table/random-schemas': ALL,

@@ -125,6 +125,7 @@ released
 released/adapters lib/add-ons/adapters
 released/archives lib/add-ons/archive
 released/autopilot lib/replicator/autopilot
+released/client-counts lib/add-ons/client lib/add-ons/serve
 released/clones lib/replicator/autopilot
 released/compare/split-keys lib/replicator/split-keys
 released/compare/transactions lib/add-ons/table lib/database lib/replicator/transactions
@@ -332,6 +333,7 @@ unit/add-ons/serve/memory
 unit/add-ons/serve/pieces
 unit/add-ons/serve/serve
 unit/add-ons/table/call-order lib/replicator/transactions
+unit/add-ons/table/client-count lib/add-ons/client lib/add-ons/serve
 unit/add-ons/table/csv-imports examples/import-csv.js
 unit/add-ons/table/erasure
 unit/add-ons/table/field-values

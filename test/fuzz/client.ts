@@ -13,7 +13,7 @@ import { SimCluster } from '../../lib/tools/sim/index.ts'
 import { Random } from '../../lib/tools/sim/random.ts'
 import { isOwnedBy, isReserved, RESERVED } from '../../lib/store/keys.ts'
 import { ByteReader } from '../../lib/wire/bytes.ts'
-import type { CallName, EntriesPiece, FeedItem } from '../../lib/wire/client-messages.ts'
+import type { CallName, EntriesPiece, FeedItem, ResultOf } from '../../lib/wire/client-messages.ts'
 import { callName, callNames, calls, changedKeys, CLIENT_ID_BYTES, CLIENT_REVISION, CLIENT_VERSION, failure, greeting, progress, viewUpdate } from '../../lib/wire/client-messages.ts'
 import type { Codec } from '../../lib/wire/codec.ts'
 import { encode, uint } from '../../lib/wire/codec.ts'
@@ -91,7 +91,9 @@ export async function fuzzClient (seed: number, counts: ClientCounts, callCount 
       : items.flatMap(({ changes }) => changes.map(({ key }) => key))
     if (keys.some(key => isReserved(key) && !(name === 'pull' && isOwnedBy('locks', key)))) problems.push(`${name} shows a reserved key`)
     const found = ['get', 'has', 'timeLeft', 'deadlines', 'lastLock', 'lookup'].includes(name) ? [result].flat().filter(each => each !== undefined && each !== false) : keys
-    if (root !== '' && access.readOnly === true && found.length > 0) problems.push(`${name} finds something in an empty sublevel`)
+    const { count = 0, value } = name === 'count' ? result as ResultOf<'count'> : {}
+    const hasFound = found.length > 0 || count > 0 || value !== undefined
+    if (root !== '' && access.readOnly === true && hasFound) problems.push(`${name} finds something in an empty sublevel`)
   }
   const onFrame = (payload: Uint8Array): void => {
     if (toText(payload).includes(CANARY)) problems.push(`an answer holds a canary: ${JSON.stringify(toText(payload))}`)

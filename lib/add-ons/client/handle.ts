@@ -7,7 +7,8 @@ import { decoderOf } from '../../database/decoder.ts'
 import { Transaction } from '../../replicator/transactions/transaction.ts'
 import type { Operation } from '../../wire/operations.ts'
 import { encodeOperations } from '../../wire/operations.ts'
-import type { Handle, Lookup, LookupResult, Outage } from '../handle/handle.ts'
+import type { Handle, KeyCount, KeyCountResult, Lookup, LookupResult, Outage } from '../handle/handle.ts'
+import { countOnNode } from './count.ts'
 import type { ClientEnvironment } from './environment.ts'
 import { clientClosedError, isNodeFailure } from './errors.ts'
 import { follow } from './feed.ts'
@@ -134,6 +135,11 @@ export class ClientHandle implements Handle {
 
   async lookup (query: Lookup): Promise<LookupResult | undefined> {
     return await this.#parts.current()?.reads.lookup(query)
+  }
+
+  async count (query: KeyCount): Promise<KeyCountResult | undefined> {
+    const session = this.#parts.current()?.session
+    return session && await countOnNode(session, query)
   }
 
   async syncNode (): Promise<void> {

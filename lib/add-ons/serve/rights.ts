@@ -15,8 +15,9 @@ import { checkOperations, TTL_MS_MAX } from '../../wire/operations.ts'
 const [LOCKS] = hiddenRange('locks')
 
 /**
- * The permissions of one secret. Confines a client's keys and ranges to its root, except in `Calls.lookup()`, which
- * does so itself. The only reachable hidden keys are the lock tickets under that root, which need write access.
+ * The permissions of one secret. Confines a client's keys and ranges to its root, except for the texts of `lookup`
+ * and `count`, which those calls prefix themselves. The only reachable hidden keys are the lock tickets under that
+ * root, which need write access.
  */
 export class Rights {
   /** The prefix of the client's sublevel; empty for the whole database. */

@@ -1,6 +1,6 @@
 /**
- * The shortcuts of queries outside transactions: a node's read cache, and a client's `lookup` call. Each method gives
- * undefined, now or later, if neither can serve the read. The caller then uses an iterator.
+ * The shortcuts of queries outside transactions: a node's read cache, and a client's `lookup` and `count`. Each method
+ * gives undefined, now or later, if neither can serve the read. The caller then uses an iterator.
  */
 import type { TextEntry } from '../../base/bounded-reads.ts'
 import { READ_BYTES, readEntries } from '../../base/bounded-reads.ts'
@@ -17,6 +17,12 @@ import { DEFINITIONS, withoutPrefix } from './storage.ts'
 export interface TableQuery extends Omit<RangeQuery, 'lt'> {
   /** Undefined: to the end of the sublevel. */
   readonly lt?: string
+}
+
+interface CountedKeys {
+  readonly count: number
+  /** The stored text; undefined if the caller must read it. */
+  readonly definitions?: string | undefined
 }
 
 const ONE_READ: ByteLimit = { bytesMax: READ_BYTES, read: readEntries }
@@ -67,10 +73,21 @@ export class Lookups {
     return result && this.#relative('meta', result)
   }
 
-  /** The number of keys in a range, without those of nested sublevels. */
-  count (space: Space, query: TableQuery): Promise<number | undefined> | undefined {
+  /**
+   * The number of keys in a range, without those of nested sublevels. A client's count of index entries comes with the
+   * definitions, which its node has read afterwards.
+   */
+  async count (space: Space, query: TableQuery): Promise<CountedKeys | undefined> {
+    const storage = this.#storage
     const { gte, lt } = this.#boundsOf(space, query)
-    return this.#cacheOf(space)?.count({ gte, lt, limit: query.limit, except: `${this.#prefixes[space]}!` })
+    const range = { gte, lt, limit: query.limit, except: `${this.#prefixes[space]}!` }
+    if (storage.handle.isClient) {
+      const key = space === 'meta' ? this.#definitionsKey : undefined
+      const counted = storage.isOpen(space) ? await storage.handle.count?.({ key, ...range }) : undefined
+      return counted && { count: counted.count, definitions: counted.value }
+    }
+    const count = await this.#cacheOf(space)?.count(range)
+    return count === undefined ? undefined : { count }
   }
 
   #cacheOf (space: Space): CachedRanges | undefined {

@@ -7,10 +7,25 @@ const loads = 'test/unit/add-ons/serve/loads.test.ts'
 const chains = 'test/sim/client-chains.test.ts'
 const uploads = 'test/sim/client-uploads.test.ts'
 const contention = 'test/sim/contention.test.ts'
+const counts = 'test/unit/add-ons/table/client-count.test.ts'
 const rights = 'lib/add-ons/serve/rights.ts'
 
 /** What breaks the promises to a client without a copy, or lets one exceed its rights. */
 export const clientMutants: readonly Mutant[] = [
+  {
+    name: "client: a cached count leaves the client's sublevel",
+    file: 'lib/add-ons/serve/calls.ts',
+    find: '{ gte: root + gte, lt: root + lt, except: root + except, limit }',
+    replace: '{ gte, lt, except, limit }',
+    test: counts
+  },
+  {
+    name: 'client: the pieces of a count read the current state',
+    file: 'lib/add-ons/client/count.ts',
+    find: '{ ...query, limit, state, after }',
+    replace: '{ ...query, limit, state: 0, after }',
+    test: counts
+  },
   {
     name: "client: a worker's lease waits behind an upload",
     file: 'lib/add-ons/queue/worker/claims.ts',

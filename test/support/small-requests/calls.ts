@@ -118,6 +118,9 @@ export const callCases: Readonly<Record<CallName, CallCase>> = {
   lookup: caller => all(() => caller.call('lookup', {
     gte: '!notes.table!1', lt: '!notes.table!2', reverse: false, size: 1, first: 'list', prefix: '!notes!'
   }), TOO_LARGE),
+  count: caller => all(i => caller.call('count', {
+    state: 0, gte: 'value/', lt: 'value0', except: '!', after: undefined, limit: 1_000_000, key: keyOf(i)
+  })),
   /** An ephemeral write is compared with the first write that had its idempotency key. */
   async write (caller) {
     const idempotencyKey = randomBytes(8).toString('hex')
