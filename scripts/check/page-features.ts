@@ -59,6 +59,9 @@ const liveClient: Minimum = {
   ]
 }
 
+/** All of these browsers have `\p{…}`. esbuild rewrites it for those that lack the newest names of Unicode scripts. */
+const supported = { 'regexp-unicode-property-escapes': true }
+
 function report (path: string, { browsers }: Minimum, excerpt: string): void {
   console.error(`${path} uses what one of ${browsers.join(', ')} lacks: ${excerpt}`)
   process.exitCode = 1
@@ -86,7 +89,7 @@ for (const minimum of [allPages, liveClient]) {
     }
     // esbuild rewrites the syntax that a target lacks, but a site's own bundler may not.
     const written = new Set((await transform(text)).code.split('\n'))
-    const { code } = await transform(text, { target: minimum.browsers })
+    const { code } = await transform(text, { target: minimum.browsers, supported })
     const rewritten = code.split('\n').findLast(line => !written.has(line))
     if (rewritten !== undefined) report(path, minimum, `the syntax of ${rewritten.trim().slice(0, 120)}`)
   }

@@ -39,7 +39,7 @@ test('each code is used, and explained where it is defined', { timeout }, async 
 test('no text speaks of a code that is none', { timeout }, async (t) => {
   const known = new Set<string>(Object.values(codes))
   // Of abstract-level and of stores.
-  const others = new Set(['LEVEL_ABORTED', 'LEVEL_HOOK_ERROR', 'LEVEL_DATABASE_NOT_OPEN', 'LEVEL_DATABASE_NOT_CLOSED', 'LEVEL_DECODE_ERROR', 'LEVEL_ITERATOR_NOT_OPEN', 'LEVEL_SNAPSHOT_NOT_OPEN', 'LEVEL_INVALID_KEY', 'LEVEL_INVALID_VALUE', 'LEVEL_IO_ERROR', 'LEVEL_LOCKED', 'LEVEL_NOT_FOUND', 'LEVEL_INVALID_PREFIX', 'LEVEL_ITERATOR_BUSY', 'LEVEL_ENCODING_NOT_FOUND', 'LEVEL_ENCODING_NOT_SUPPORTED'])
+  const others = new Set(['LEVEL_ABORTED', 'LEVEL_BATCH_NOT_OPEN', 'LEVEL_HOOK_ERROR', 'LEVEL_DATABASE_NOT_OPEN', 'LEVEL_DATABASE_NOT_CLOSED', 'LEVEL_DECODE_ERROR', 'LEVEL_ITERATOR_NOT_OPEN', 'LEVEL_SNAPSHOT_NOT_OPEN', 'LEVEL_INVALID_KEY', 'LEVEL_INVALID_VALUE', 'LEVEL_IO_ERROR', 'LEVEL_LOCKED', 'LEVEL_NOT_FOUND', 'LEVEL_INVALID_PREFIX', 'LEVEL_ITERATOR_BUSY', 'LEVEL_ENCODING_NOT_FOUND', 'LEVEL_ENCODING_NOT_SUPPORTED'])
   const paths = listFiles('.').filter((path) => /^[A-Z]+\.md$|^(docs|spec|examples)\/.*\.(md|ts)$|^(lib\/.*|index)\.ts$/.test(path))
   t.ok(paths.includes('README.md') && paths.includes('spec/protocol.md'), 'there are texts')
   for (const path of paths) {

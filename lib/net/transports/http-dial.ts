@@ -31,7 +31,9 @@ export class UpgradeStream extends Duplex {
   constructor (target: Target, tls: ConnectionOptions | null) {
     super({ allowHalfOpen: false })
     const headers = { Connection: 'Upgrade', Upgrade: PROTOCOL }
-    const options = { ...target, headers, agent: directAgent(tls !== null) }
+    // The default protocol is that of the global agent, which an application may have replaced.
+    const protocol = tls === null ? 'http:' : 'https:'
+    const options = { ...target, protocol, headers, agent: directAgent(tls !== null) }
     this.#request = tls === null ? http.request(options) : https.request({ ...tls, ...options })
     // Never removed: a malformed answer can fail the request after its response.
     this.#request.on('error', (error: NodeJS.ErrnoException) => {
