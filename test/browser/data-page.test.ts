@@ -57,11 +57,18 @@ async function newPage (t: Test) {
   return { page, field, shows, press, follow, confirm, enter, download }
 }
 
+function smallTargets (page: Page) {
+  return page.locator('a, button, input, select, textarea, summary').evaluateAll(targets => targets
+    .filter(target => target.checkVisibility() && target.getBoundingClientRect().height < 44)
+    .map(target => target.outerHTML.slice(0, 100)))
+}
+
 async function fitsScreens (t: Test, page: Page, name: string) {
   for (const [colorScheme, size] of [['dark', { width: 375, height: 740 }], ['light', desktop]] as const) {
     await page.emulateMedia({ colorScheme })
     await page.setViewportSize(size)
     t.equal(await page.evaluate(() => document.documentElement.scrollWidth), size.width, `${name} fits ${size.width} px`)
+    if (size !== desktop) t.deepEqual(await smallTargets(page), [], `${name} has targets of 44 px`)
     if (SCREENSHOTS !== undefined) await page.screenshot({ path: join(SCREENSHOTS, `data-${name}-${colorScheme}.png`) })
   }
 }
@@ -396,6 +403,118 @@ inChromium('a wide table with a description, a search for text, exact numbers, a
   t.ok((await mails.get('mail/12'))!.dueAt! < Date.now() + 3_600_000, 'the job is due')
   await follow('All schedules')
   await shows('6 schedules on this page')
+})
+
+/** A signed-in page on a table of 120 contacts, of which the even ones are in the team 'red'. */
+async function openContacts (t: Test) {
+  const { replicator, node } = await startNode(t)
+  const schema = z.object({
+    id: z.int(), team: z.string(), phone: z.string().nullable(), note: z.string().optional(), age: z.int().nullish()
+  })
+  const contacts = table(replicator, 'contacts', { schema, key: ['id'], indexes: { byTeam: ['team'] } })
+  await contacts.ready()
+  await contacts.putMany(Array.from({ length: 120 }, (_, id) => ({ id, team: id % 2 === 0 ? 'red' : 'blue', phone: '555', note: 'call', age: 30 })))
+  const tools = await newPage(t)
+  await tools.page.goto(`http://${node}/admin/#table=contacts`)
+  await tools.enter('Token', TOKEN)
+  await tools.shows('50 rows on this page')
+  return { ...tools, contacts, replicator, node }
+}
+
+inChromium('an unsaved edit is lost only with consent', async (t) => {
+  const { page, field, shows, press, follow, confirm } = await openContacts(t)
+  const leaving = [() => follow('contacts'), () => page.evaluate(() => { history.back() })]
+  for (const leave of leaving) {
+    await follow('7')
+    await field('note').fill('edited')
+    const address = page.url()
+    await leave()
+    await confirm('Cancel')
+    await page.locator('dialog').waitFor({ state: 'detached' })
+    t.deepEqual([await field('note').inputValue(), page.url()], ['edited', address], 'the edit and its address stay')
+    await leave()
+    await confirm('Discard')
+    await shows('50 rows on this page')
+  }
+
+  await follow('7')
+  await field('age').fill('no number')
+  await press('Sign out')
+  await confirm('Cancel')
+  const asked = page.waitForEvent('dialog').then(dialog => dialog.dismiss().then(() => dialog.type()))
+  await page.getByRole('link', { name: 'Status' }).click({ noWaitAfter: true })
+  t.equal(await asked, 'beforeunload', 'the browser asks before another page')
+  await field('age').fill('30')
+  await follow('contacts')
+  await shows('50 rows on this page')
+  t.pass('an edit that was undone needs no question')
+})
+
+inChromium('a field becomes null, absent or empty text, as the person chooses', async (t) => {
+  const { page, field, shows, press, follow, confirm, contacts } = await openContacts(t)
+  const saved = async () => {
+    await press('Review changes')
+    await confirm('Save')
+    await shows('Saved.')
+    return await contacts.get(7)
+  }
+  await follow('7')
+  await field('note').waitFor()
+  t.deepEqual(await page.locator('.hint button').evaluateAll(buttons => buttons.map(({ ariaLabel }) => ariaLabel)),
+    ['Set null: phone', 'Remove: note', 'Set null: age', 'Remove: age'], 'only what the description allows')
+  await field('phone').fill('')
+  t.deepEqual(await saved(), { id: 7, team: 'blue', phone: '', note: 'call', age: 30 })
+  for (const name of ['Set null: phone', 'Remove: note', 'Remove: age']) await press(name)
+  await fitsScreens(t, page, 'cleared')
+  t.deepEqual(await saved(), { id: 7, team: 'blue', phone: null })
+  await press('Set null: age')
+  await press('Remove: note')
+  await field('note').fill('typed afterwards')
+  t.deepEqual(await saved(), { id: 7, team: 'blue', phone: null, note: 'typed afterwards', age: null })
+})
+
+inChromium('on a phone, a search shows its rows, and is still there after a row was saved or deleted', async (t) => {
+  const { page, field, shows, press, follow, confirm, enter } = await openContacts(t)
+  await page.setViewportSize({ width: 375, height: 600 })
+  await field('Search by').selectOption('byTeam')
+  await enter('team', 'red')
+  await page.getByRole('link', { name: '98', exact: true }).waitFor()
+  const { y } = (await page.getByRole('link', { name: '4', exact: true }).boundingBox())!
+  t.ok(y > 0 && y < 400, `the third row is in sight, at ${y} px`)
+  if (SCREENSHOTS !== undefined) await page.screenshot({ path: join(SCREENSHOTS, 'data-found.png') })
+  await follow('Next page')
+  await follow('100')
+  await enter('note', 'changed')
+  await confirm('Save')
+  await shows('Saved.')
+  if (SCREENSHOTS !== undefined) await page.screenshot({ path: join(SCREENSHOTS, 'data-saved.png') })
+  const message = (await page.getByText('Saved.').boundingBox())!
+  t.ok(message.y + message.height <= (await page.locator('header').boundingBox())!.y, 'the message covers nothing')
+  await page.reload()
+  await page.locator('h1 a').click()
+  await shows('10 rows on this page')
+  await follow('100')
+  await press('Delete row')
+  await confirm('Delete')
+  await shows('9 rows on this page')
+  t.equal(await field('team').inputValue(), 'red')
+})
+
+inChromium('a link to a new table works; a damaged link and a long token name their causes', async (t) => {
+  const { page, shows, press, enter, replicator, node } = await openContacts(t)
+  await table(replicator, 'newer', {}).ready()
+  await page.goto(`http://${node}/admin/#table=newer`)
+  await shows('No row matches')
+  await page.goto(`http://${node}/admin/#table=none`)
+  await shows('No such table')
+  await page.goto(`http://${node}/admin/#table=contacts&key=[7`)
+  await shows('This link is damaged')
+  await press('Sign out')
+  await enter('Token', 'x'.repeat(20_000))
+  await shows('The token is too long')
+  await enter('Token', TOKEN)
+  await shows('This link is damaged')
+  t.pass('the page asks for another token')
 })
 
 inChromium('retrying all dead jobs keeps the order of each group', async (t) => {

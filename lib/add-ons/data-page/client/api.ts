@@ -43,9 +43,13 @@ export interface RouteError extends Error {
   readonly index?: string
   readonly typed?: string
   readonly choices?: readonly string[]
+  /** Why the request cannot succeed with this token, if the node could not even read it. */
+  readonly tokenProblem?: string
 }
 
 const TIMEOUT_MS = 60_000
+const HEADERS_TOO_LARGE = 431
+const TOO_LONG = 'The token is too long for a request, or this host has too many cookies. Paste only the token.'
 const STORAGE_KEY = `quorum-level token ${location.pathname}`
 
 let token = tabStorage()?.getItem(STORAGE_KEY) ?? ''
@@ -91,6 +95,7 @@ async function post (route: string, body: object, bytesMax: number, signal?: Abo
     redirect: 'error',
     signal: AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...signal === undefined ? [] : [signal]])
   })
+  if (response.status === HEADERS_TOO_LARGE) return [{ error: { message: TOO_LONG, tokenProblem: TOO_LONG } }]
   if (response.headers.get('content-type')?.startsWith(type) !== true) throw new Error(`HTTP ${response.status}`)
   return await readLines(response.body!, bytesMax)
 }

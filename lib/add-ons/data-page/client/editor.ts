@@ -4,7 +4,7 @@ import { parseExact } from '../../http-api/json-numbers.ts'
 import type { DescribedField, TypedField } from '../../http-api/protocol.ts'
 import type { Row } from './api.ts'
 import type { Content } from './dom.ts'
-import { element, labelled, select } from './dom.ts'
+import { box, button, element, labelled, select } from './dom.ts'
 import { textOf } from './view.ts'
 
 export interface Draft {
@@ -32,6 +32,9 @@ interface FieldInput {
 
 /** How an input is parsed. The node parses `number`, and strings with a `format`, such as times. */
 type Syntax = 'text' | 'json' | 'number' | 'format'
+
+/** Null, or undefined for an absent field. */
+type Blank = null | undefined
 
 const PLAIN_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?$/
 
@@ -115,11 +118,21 @@ function textField (name: string, value: unknown, field: DescribedField | undefi
   const isEmpty = value === undefined || (value === null && syntax !== 'json')
   const text = isEmpty ? '' : syntax === 'json' ? stringifyExact(value, 2) as string : textOf(value)
   const { input, content } = textarea(text, syntax === 'json' || syntax === 'number', readOnly)
-  if (isEmpty) input.placeholder = value === null ? 'null' : '(absent)'
+  /** The meaning of an empty input, if the row or a button has given it one. The placeholder shows it. */
+  let blank: { value: Blank } | undefined
+  const clear = (value: Blank): void => {
+    blank = { value }
+    input.placeholder = value === null ? 'null' : '(absent)'
+    input.value = ''
+    input.dispatchEvent(new Event('input'))
+  }
+  if (isEmpty) clear(value as Blank)
+  else if (syntax === 'text') input.placeholder = '(empty text)'
   // A textarea normalizes line breaks, so detect edits against its own initial text.
   const shown = input.value
   const read: FieldInput['read'] = () => {
     const edited = input.value
+    if (edited === '' && blank !== undefined) return blank
     if (edited === shown) return { value }
     if (syntax === 'text') return { value: text.includes('\r\n') ? edited.replaceAll('\n', '\r\n') : edited }
     if (edited === '' && field !== undefined) return { value: field.types?.includes('null') ? null : undefined }
@@ -127,7 +140,19 @@ function textField (name: string, value: unknown, field: DescribedField | undefi
     return { value: syntax === 'number' && PLAIN_NUMBER.test(edited) ? parseExact(edited) : edited, text: edited }
   }
   const hint = field === undefined ? '' : !readOnly ? hintOf(field, syntax) : field.readOnly ? 'read-only' : ''
-  return { content: labelled(name, input, [content, hint !== '' && element('small', {}, hint)]), read }
+  const buttons = field === undefined || readOnly ? [] : clearButtons(field, clear)
+  const footer = (hint !== '' || buttons.length > 0) && box('hint', element('small', {}, hint), buttons)
+  return { content: labelled(name, input, [content, footer]), read }
+}
+
+/** Buttons for null and for absence, where the field allows them. Empty text is a value of its own. */
+function clearButtons ({ name, types, required }: DescribedField, clear: (value: Blank) => void): Content[] {
+  const clearButton = (text: string, ariaLabel: string, value: Blank): Content =>
+    Object.assign(button(text, () => { clear(value) }), { ariaLabel })
+  return [
+    types?.includes('null') === true && clearButton('Set null', `Set null: ${name}`, null),
+    !required && clearButton('Remove', `Remove: ${name}`, undefined)
+  ].filter(Boolean)
 }
 
 function hintOf ({ types = [], format = '', required }: DescribedField, syntax: Syntax): string {

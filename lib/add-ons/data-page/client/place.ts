@@ -1,5 +1,8 @@
 /** Remembers where a list was when one of its keys or rows was opened, so that going back continues there. */
 
+/** The pixels above a search's results that stay in sight: enough for the form's button. */
+const RESULTS_MARGIN = 90
+
 /** The address of the view in sight. */
 let shown = ''
 /** The list from which the key in sight was opened. */
@@ -16,10 +19,17 @@ export function leavePlace (): void {
   shown = next
 }
 
-/** Scrolls the new view to its top, or back to the link that was opened. */
+/** Scrolls the new view back to the link that was opened, or else to its start. */
 export function returnToPlace (): void {
   const place = list?.address === shown ? list : undefined
   const links = place === undefined ? [] : [...document.querySelectorAll<HTMLAnchorElement>('main a')]
   links.find(({ hash }) => addressOf(hash) === place?.link)?.focus({ preventScroll: true })
-  window.scrollTo(0, place?.top ?? 0)
+  window.scrollTo(0, place?.top ?? startOfView())
+}
+
+/** The top of the page, or of a search's results if a tall form leaves little of them in sight, as on a phone. */
+function startOfView (): number {
+  const results = document.querySelector('.results')
+  const top = results === null ? 0 : results.getBoundingClientRect().top + window.scrollY
+  return top > window.innerHeight * 0.6 ? top - RESULTS_MARGIN : 0
 }

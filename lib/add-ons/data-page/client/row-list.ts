@@ -107,11 +107,11 @@ export class RowList {
     fill(this.fieldNames, shown.slice(table.key === null ? 1 : 0).map(value => element('option', { value })))
     const cells = rows.map(({ key }, i) => records[i]!.slice(0, COLUMNS_MAX).map((value, column) =>
       key !== null && column < key.length
-        ? element('a', { ...cellOf(value === '' ? '""' : value), href: rowAddress(table, key) })
+        ? element('a', { ...cellOf(value === '' ? '""' : value), href: rowAddress(this.#view.params, key) })
         : element('span', { ...cellOf(value), className: isContainerOrNull(value) ? 'soft' : '' })))
     return [
       this.#readAs !== undefined && note(this.#readAs),
-      this.#warnings.map(({ message, key }) => warning(table, message, [key])),
+      this.#warnings.map(({ message, key }) => warning(this.#view, message, [key])),
       rows.length > 0 && grid(shown, cells, 'rows'),
       columns.length > shown.length &&
         note(`Not shown: ${counted(columns.length - shown.length, 'more field')}. Open a row, or download them.`)

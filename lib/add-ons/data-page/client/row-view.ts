@@ -5,11 +5,12 @@ import type { FoundRow, ListedTable, Row } from './api.ts'
 import { call, dryRun, targetOf, write } from './api.ts'
 import type { Content } from './dom.ts'
 import { box, button, confirmed, element, fill, form, heading, labelled, note, submit, showMessage } from './dom.ts'
-import type { Draft, FieldRules } from './editor.ts'
+import type { Draft, Editor, FieldRules } from './editor.ts'
 import { fieldEditor, jsonEditor } from './editor.ts'
 import { roundedAgainst } from './rounded-against.ts'
+import { protectEdit } from './unsaved-edit.ts'
 import type { View } from './view.ts'
-import { addressOf, rowAddress, titleOf } from './view.ts'
+import { rowAddress, searchAddress, titleOf } from './view.ts'
 
 const UNCHECKED = "The application's schema has not checked this change."
 const CHECKED = "Checked against the table's description: types, choices, limits, and required and read-only fields. " +
@@ -17,7 +18,7 @@ const CHECKED = "Checked against the table's description: types, choices, limits
 
 export async function rowView (view: View, table: ListedTable): Promise<Content> {
   const target = targetOf('table', table)
-  const { end } = await call<never, FoundRow>('row', { ...target, key: JSON.parse(view.params.get('key') ?? '') })
+  const { end } = await call<never, FoundRow>('row', { ...target, key: keyOf(view) })
   if (end.key === null) throw new Error(`${titleOf(table)} has no such row. It may have been deleted.`)
   const name = end.key.join(' / ')
   const stored = end.row ?? {}
@@ -29,16 +30,24 @@ export async function rowView (view: View, table: ListedTable): Promise<Content>
   const remove = async (): Promise<void> => {
     if (!await confirmed(`Delete ${name} from ${titleOf(table)}?`, 'Delete', note('This cannot be undone.'))) return
     await write({ type: 'del', ...shown })
-    await view.show({ address: addressOf('table', table), message: `Deleted ${name}.` })
+    await view.show({ address: searchAddress(view.params), message: `Deleted ${name}.` })
   }
   return [
-    heading(breadcrumb(table, end.key),
+    heading(breadcrumb(view, table, end.key),
       button('Refresh', view.show), view.canWrite && button('Delete row', remove, 'danger')),
     end.row === null && note('The stored value is no JSON object. Saving a row replaces it.', 'card fair'),
     view.canWrite
       ? rowForm(stored, { described, isFixed: name => fixed.has(name) }, put)
       : box('editor card fields', fieldEditor(stored, { described, isFixed: () => true }).content)
   ]
+}
+
+function keyOf ({ params }: View): unknown {
+  try {
+    return JSON.parse(params.get('key') ?? '')
+  } catch {
+    throw new Error("This link is damaged: its row's key is cut off or altered. Copy all of it, or search the table.")
+  }
 }
 
 export async function newRowView (view: View, table: ListedTable): Promise<Content> {
@@ -48,7 +57,7 @@ export async function newRowView (view: View, table: ListedTable): Promise<Conte
     save(view, table, { type: 'insert', ...target, ...fieldsOf(draft, {}), key: key?.value })
   const rules = { described: table.fields ?? [], isFixed: () => false }
   const blank = rules.described.length > 0 ? describedBlank(table) : await blankRow(table)
-  return [heading(breadcrumb(table, ['New row'])), rowForm(blank, rules, insert, key && labelled('(key)', key))]
+  return [heading(breadcrumb(view, table, ['New row'])), rowForm(blank, rules, insert, key)]
 }
 
 /** Builds a new row: required fields start as null if nullable, or empty if plain text. Others are absent. */
@@ -78,14 +87,14 @@ function fieldsOf ({ row, typed }: Draft, stored: Row): object {
   return { row: roundedAgainst(row, stored), ...typed.length > 0 && { typed } }
 }
 
-function breadcrumb (table: ListedTable, key: readonly unknown[]): Content {
+function breadcrumb ({ params }: View, table: ListedTable, key: readonly unknown[]): Content {
   return [
-    element('a', { href: addressOf('table', table) }, titleOf(table)),
+    element('a', { href: searchAddress(params) }, titleOf(table)),
     key.map((part, i) => [i === 0 ? ' › ' : ' / ', element('span', { className: 'whole' }, String(part))])
   ]
 }
 
-function rowForm (row: Row, rules: FieldRules, onSubmit: (draft: Draft) => unknown, key: Content = false): Content {
+function rowForm (row: Row, rules: FieldRules, onSubmit: (draft: Draft) => unknown, key?: HTMLInputElement): Content {
   let editor = fieldEditor(row, rules)
   let isJson = false
   const inputs = box('contents', editor.content)
@@ -95,8 +104,21 @@ function rowForm (row: Row, rules: FieldRules, onSubmit: (draft: Draft) => unkno
     fill(inputs, editor.content)
     fill(toggle, isJson ? 'Edit as fields' : 'Edit as JSON')
   })
-  return form('editor card stack', () => onSubmit(editor.read()),
-    box('fields', key, inputs), box('buttons', submit('Review changes'), toggle))
+  const content = form('editor card stack', () => onSubmit(editor.read()),
+    box('fields', key !== undefined && labelled('(key)', key), inputs),
+    box('buttons', submit('Review changes'), toggle))
+  const initial = draftText(editor)
+  protectEdit(content, () => Boolean(key?.value) || draftText(editor) !== initial)
+  return content
+}
+
+/** The edited row as JSON; undefined while an input is invalid. */
+function draftText (editor: Editor): string | undefined {
+  try {
+    return stringifyExact(editor.read().row)
+  } catch {
+    return undefined
+  }
 }
 
 async function save (view: View, table: ListedTable, operation: object): Promise<void> {
@@ -118,5 +140,5 @@ async function save (view: View, table: ListedTable, operation: object): Promise
     note(checked === undefined ? UNCHECKED : CHECKED))
   if (!isConfirmed) return
   await write(operation)
-  await view.show({ address: rowAddress(table, key), message: 'Saved.' })
+  await view.show({ address: rowAddress(view.params, key), message: 'Saved.' })
 }

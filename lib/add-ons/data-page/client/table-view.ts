@@ -6,7 +6,7 @@ import { box, button, fill, form, heading, labelled, select, submit, textInput }
 import { downloadButtons } from './download.ts'
 import { RowList } from './row-list.ts'
 import type { View } from './view.ts'
-import { addressOf, textOf, titleOf, warning } from './view.ts'
+import { addressOf, searchAddress, textOf, titleOf, warning } from './view.ts'
 
 const bounds = ['gte', 'lte'] as const
 
@@ -24,15 +24,16 @@ export async function tableView (view: View, table: ListedTable): Promise<Conten
   }
   const find: Find = (after, limit, signal) => call('find', { ...query, after, limit }, signal)
   const list = new RowList(view, table, find)
+  list.content.classList.toggle('results', params.has('index') || params.has('after'))
   // A search for text may take long, so it shows its progress in the view.
   const reading = list.read()
   if (query.contains === undefined) await reading
   return [
     heading(titleOf(table),
       downloadButtons(table, find),
-      view.canWrite && button('Add row', () => view.show({ address: addressOf('table', table, ['new', '']) }))),
+      view.canWrite && button('Add row', () => view.show({ address: searchAddress(params, ['new', '']) }))),
     table.indexes.map(({ name, failure }) => failure !== undefined &&
-      warning(table, sentence(`The build of the index ${name} has failed: ${failure.message}`), failure.keys, 'bad')),
+      warning(view, sentence(`The build of the index ${name} has failed: ${failure.message}`), failure.keys, 'bad')),
     searchForm(view, table, query.index, list),
     list.content
   ]

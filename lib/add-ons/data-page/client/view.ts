@@ -38,15 +38,21 @@ export function cellOf (value: unknown): { textContent: string, title?: string }
   return { textContent: text, ...text.length > NARROW_CELL_CHARS && { title: text } }
 }
 
-export function rowAddress (table: Named, key: readonly unknown[]): string {
-  return addressOf('table', table, ['key', JSON.stringify(key)])
+/** The address of the table's search from which a view was opened. A row's address keeps it, for the way back. */
+export function searchAddress (params: URLSearchParams, ...more: string[][]): string {
+  const search = [...params].filter(([name]) => name !== 'key' && name !== 'new')
+  return `#${new URLSearchParams([...search, ...more])}`
+}
+
+export function rowAddress (params: URLSearchParams, key: readonly unknown[]): string {
+  return searchAddress(params, ['key', JSON.stringify(key)])
 }
 
 /** A warning, with a link to each row that has caused it. */
-export function warning (table: Named, message: string, keys: ReadonlyArray<Warning['key']>, color = 'fair'): Content {
+export function warning ({ params }: View, message: string, keys: ReadonlyArray<Warning['key']>, color = 'fair'): Content {
   const links = keys.map((key, i) => {
     const text = keys.length === 2 ? `Open the ${i === 0 ? 'first' : 'second'} row.` : 'Open the row.'
-    return Array.isArray(key) && [' ', element('a', { className: 'whole', href: rowAddress(table, key) }, text)]
+    return Array.isArray(key) && [' ', element('a', { className: 'whole', href: rowAddress(params, key) }, text)]
   })
   return element('p', { className: `card ${color}` }, `▲ ${message}`, links)
 }
