@@ -23,7 +23,7 @@ interface Bookkeeping {
   /** The job's position in its group. */
   readonly sequence: number
   readonly replace: true
-  /** The number of consecutive crashes of the job's workers. `afterCrash()` may round it up to `SUSPECT_CRASHES`. */
+  /** The number of consecutive crashes of the job's workers. */
   readonly crashes: number
   /** The number of crashed attempts that do not count against the limit, because another job may be to blame. */
   readonly excused: number

@@ -5,7 +5,7 @@ import { QueueDraft } from './draft.ts'
 import type { Policy } from './endings.ts'
 import { LEASE_LOST } from './errors.ts'
 import type { StoredJob } from './job.ts'
-import { isDying, isExclusive, parseJob, SUSPECT_CRASHES } from './job.ts'
+import { isDying, isExclusive, parseJob } from './job.ts'
 import { loadEndings, requeue } from './moves.ts'
 import type { Storage } from './storage.ts'
 import { STOPWATCH_MS, within } from './storage.ts'
@@ -42,8 +42,8 @@ export const RETURNED_MAX = 32
 export const WORKER_CHARS = 16
 
 /**
- * Returns the two keys that can hold a worker's lease. When version 0.6.0 revokes a lease, it deletes only the first
- * key, and requeues only jobs from the sublevel `due`. The second key lets a newer worker requeue the remaining jobs.
+ * Returns the two keys that can hold a worker's lease. Workers write only the first. Releases up to 3.0.0 have stored a
+ * copy in the second, which can be all that is left of a lease.
  */
 export function leaseKeys ({ controlPrefix }: Storage, worker: string): [plain: string, other: string] {
   return [`${controlPrefix}lease/${worker}`, `${controlPrefix}lease+/${worker}`]
@@ -145,10 +145,8 @@ function afterCrash (job: StoredJob, wasAlone: boolean, { attempts, retrySharedC
     return { ...job, crashes, ...wasAlone && { onDeadFailures: job.onDeadFailures + 1, onDeadError: LEASE_LOST } }
   }
   const lost = { ...job, crashes, error: LEASE_LOST, stack: undefined, excused: undefined }
-  const isLast = job.attempts >= attempts
-  if (wasAlone || !retrySharedCrashes) return isLast ? { ...lost, crashes: undefined, onDeadFailures: 0 } : lost
-  // On its last attempt, make the job a suspect. That moves it out of `due`, where 0.6.0 would declare it dead.
-  return { ...lost, excused: (job.excused ?? 0) + 1, crashes: Math.max(crashes, isLast ? SUSPECT_CRASHES : 0) }
+  if (retrySharedCrashes && !wasAlone) return { ...lost, excused: (job.excused ?? 0) + 1 }
+  return job.attempts >= attempts ? { ...lost, crashes: undefined, onDeadFailures: 0 } : lost
 }
 
 /**

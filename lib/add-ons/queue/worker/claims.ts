@@ -83,11 +83,7 @@ export class Claims {
   readonly #prefixes: [plain: string, other: string]
   /** The keys of jobs whose claim the database has refused. The next try omits their error text, to be smaller. */
   readonly #shrunk = new Set<string>()
-  /**
-   * The keys that store this worker's lease: the first of `leaseKeys()`, or both once the worker tries to claim a job
-   * from the sublevel `waiting`.
-   */
-  #leaseKeys: string[]
+  readonly #leaseKey: string
   #count = 0
   #renewals = 0
   /**
@@ -102,7 +98,7 @@ export class Claims {
     this.#policy = policy
     this.#rules = rules
     this.#lease = lease
-    this.#leaseKeys = leaseKeys(storage, this.worker).slice(0, 1)
+    this.#leaseKey = leaseKeys(storage, this.worker)[0]
     this.#prefixes = runningPrefixes(storage, this.worker)
   }
 
@@ -162,13 +158,12 @@ export class Claims {
     const storage = this.#storage
     const first = this.#count
     this.#count += places.length
-    if (!places.every(isPlain)) this.#leaseKeys = leaseKeys(storage, this.worker)
     // Only the existence of these keys matters, but fetching them with the other values saves a separate read.
     const keys = endings.map(({ key }) => key)
     const rate = places.length > 0 ? this.#policy.rate : undefined
     const hasNeighbours = this.#lease.hasNeighbours()
     const jobs = rate === undefined ? places.map(place => storage.keyAt(place)) : []
-    if (places.length > 0) keys.push(storage.pausedKey, ...this.#leaseKeys)
+    if (places.length > 0) keys.push(storage.pausedKey, this.#leaseKey)
     const dying = endings.filter(({ to }) => to === 'dead').map(({ job }) => job.id)
     for (const id of dying) keys.push(...deathKeysOf(storage, id))
     try {
@@ -373,10 +368,8 @@ export class Claims {
   #secureClaims (draft: QueueDraft, first: number, count: number, hasNeighbours: boolean): void {
     const storage = this.#storage
     if (first % FENCE_CLAIMS + count >= FENCE_CLAIMS) for (const key of storage.fences) draft.put(key, '')
-    const leases = this.#leaseKeys.map(key => parseObject(draft.loaded(key) ?? 'null'))
-    if (leases.some(lease => lease?.misses !== 0 || (lease.hasNeighbours === true) !== hasNeighbours)) {
-      storage.register(this.#putLease(draft))
-    }
+    const lease = parseObject(draft.loaded(this.#leaseKey) ?? 'null')
+    if (lease?.misses !== 0 || (lease.hasNeighbours === true) !== hasNeighbours) storage.register(this.#putLease(draft))
   }
 
   /**
@@ -400,7 +393,7 @@ export class Claims {
     const { leaseMs } = this.#policy
     const renewedAt = Math.floor(env.wall())
     const lease: Lease = { leaseMs, renewedAt, logTime, renewals: this.#renewals++, misses: 0, ...this.#lease.notes() }
-    for (const key of this.#leaseKeys) sink.push({ type: 'put', key, value: JSON.stringify(lease) })
+    sink.push({ type: 'put', key: this.#leaseKey, value: JSON.stringify(lease) })
     return sink
   }
 }
