@@ -93,7 +93,7 @@ export class Autopilot implements Restarter {
   #wasMember = false
   #describeWait: () => string = () => ''
 
-  /** Call this before `intercept()` wraps the database. Throws LEVEL_NOT_SUPPORTED if its data cannot be set aside. */
+  /** Throws LEVEL_NOT_SUPPORTED if the database's data cannot be set aside. */
   constructor (settings: Settings, host: AutopilotHost) {
     const options = this.#options = settings.autopilot
     this.#host = host

@@ -20,10 +20,7 @@ export class CacheOwner {
   readonly #properties: OwnProperties
   #owner: AnyLevel | null = null
 
-  /**
-   * Wraps the opening and closing of `db`, so call it before `intercept()` does. `Store` is the class that implements
-   * `db`.
-   */
+  /** Wraps the opening and closing of `db`. `Store` is the class that implements `db`. */
   constructor (db: AnyLevel, Store: new (location: string) => AnyLevel, location: string) {
     const properties = this.#properties = new OwnProperties(db)
     const [open, close] = [properties.original('_open'), properties.original('_close')]

@@ -34,7 +34,7 @@ export class PageRestarter implements Restarter {
   /** Aborts when the run has ended. */
   #released = new AbortController()
 
-  /** Creates a restarter if the database is in IndexedDB. Call it before `intercept()` wraps the database. */
+  /** Creates a restarter if the database is in IndexedDB. */
   static of (host: RestarterHost, repair?: LogRepair): PageRestarter | undefined {
     const store = browserStoreOf(host.db)
     return store && new PageRestarter(host, store, repair)

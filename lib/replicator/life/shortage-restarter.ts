@@ -78,7 +78,6 @@ export class ShortageRestarter implements Restarter {
   /** The error of opening the store, kept until `prepare()` passes it to the node. */
   #openError: ReplicatorError | null = null
 
-  /** May wrap the database's read methods, so call it before `intercept()` does. */
   constructor (host: RestarterHost) {
     const { db, autopilot } = host
     this.#host = host

@@ -19,7 +19,7 @@ const propertyNames = ['stats', 'sstables', 'approximate-memory-usage']
 /**
  * Closes the storage of a database that stays open, and opens it again: for a restart, for autopilot, and for an image.
  * LevelDB ends the process if it is closed with an iterator or a snapshot open, or if either is used afterwards, so
- * this guards the methods that read. Installed before the interception, so below it.
+ * this guards the methods that read.
  */
 export class StoreReopener {
   readonly #properties: OwnProperties

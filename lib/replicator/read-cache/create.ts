@@ -26,10 +26,7 @@ export const realTurns: Turns = {
 /** The pool of all caches of this thread that have no size of their own. */
 let sharedPool: CachePool | undefined
 
-/**
- * Creates the cache of a database; undefined if it must have none. Call it before anything wraps the database's
- * methods. `bytesMax` is the option `cacheBytes`.
- */
+/** Creates the cache of a database; undefined if it must have none. `bytesMax` is the option `cacheBytes`. */
 export function createReadCache (db: AnyLevel, bytesMax: number | null): NodeReadCache | undefined {
   if (bytesMax !== null) assertFits(bytesMax)
   if (bytesMax === 0 || !isPlainClassicLevel(db)) return undefined

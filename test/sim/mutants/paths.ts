@@ -20,9 +20,9 @@ export const pathMutants: readonly Mutant[] = [
     find: 'const { reverse, limit, snapshot } = options',
     replace: 'if (this.#gate.isObserver) options = { ...options, reverse: false }\n    const { reverse, limit, snapshot } = options',
     with: [{
-      file: 'lib/replicator/runner.ts',
-      find: 'intercept(db, this.gate, {',
-      replace: "intercept(db, Object.assign(this.gate, { isObserver: settings.role === 'observer' }), {"
+      file: 'lib/replicator/wrap-store.ts',
+      find: 'intercept(db, gate, {',
+      replace: "intercept(db, Object.assign(gate, { isObserver: settings.role === 'observer' }), {"
     }],
     test,
     failure: 'observer: clear({ limit: 1, reverse: true })'
