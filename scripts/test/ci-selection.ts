@@ -21,26 +21,45 @@ export const alwaysSelected: readonly string[] = [
     .map(name => `cluster/run/${name}`),
   // The HTTP transport, which relies on details of Node.js's server
   'unit/net/transports/http',
+  // The options, flags and entry points that no other selected test uses
+  'cluster/rare-flags', 'unit/add-ons/adapters/session', 'unit/add-ons/compat/compat', 'unit/replicator/peer-address',
+  'unit/replicator/read-cache/replaced', 'unit/tools/command/export-archive',
   // The checks themselves
-  'tidy/ci', 'tidy/mutant-runner', 'tidy/runner'
+  'tidy/ci', 'tidy/mutant-runner', 'tidy/runner', 'tidy/selection'
 ]
+
+/** What a file needs to catch its planted bugs. */
+export interface Recorded {
+  /** The tests that catch them. Undefined for all tests. */
+  readonly titles: readonly string[] | undefined
+  /** The seeds that its searches need besides their own. */
+  readonly seeds: readonly number[]
+}
+
+const catches = readCatches()
+const mutantsByFile = Map.groupBy(mutants, testOf)
 
 export function isInCiSelection (file: string): boolean {
   return isRequiredInCi(file) || chosenForReach.includes(nameOf(file))
 }
 
-/** Whether the selection has the file, whatever it reaches. */
+/** Whether the selection has tests of the file, whatever they reach. */
 export function isRequiredInCi (file: string): boolean {
-  return alwaysSelected.includes(nameOf(file)) || (mutants.some(mutant => testOf(mutant) === file) && exceedsQuickTier(file))
+  if (alwaysSelected.includes(nameOf(file))) return true
+  return mutantsByFile.has(file) && (exceedsQuickTier(file) || recordedOf(file).seeds.length > 0)
 }
 
-/** For each search, the seeds with which it catches planted bugs, as a value of `SEEDS`. */
-export function recordedSeeds (): Map<string, string> {
-  const catches = readCatches()
-  const byFile = new Map<string, number[]>()
-  for (const { name, test } of mutants) {
-    const seeds = catches[name]?.seeds
-    if (test !== undefined && seeds !== undefined) byFile.set(test, [...byFile.get(test) ?? [], ...parseSeeds(seeds)])
+/** Whether a plain run needs only those of the file's tests that catch planted bugs. */
+export function isNarrowedInCi (file: string, chosen: readonly string[] = chosenForReach): boolean {
+  return recordedOf(file).titles !== undefined && ![...alwaysSelected, ...chosen].includes(nameOf(file))
+}
+
+export function recordedOf (file: string): Recorded {
+  // The bugs of the simulator name no file: `sim/recorded-seeds` reads their seeds itself.
+  const found = (mutantsByFile.get(file) ?? []).flatMap(({ name, test }) => test === undefined ? [] : catches[name] ?? [])
+  const titles = found.flatMap(({ title }) => title ?? [])
+  return {
+    titles: found.length > 0 && titles.length === found.length ? [...new Set(titles)] : undefined,
+    seeds: [...new Set(found.flatMap(({ seeds }) => seeds === undefined ? [] : parseSeeds(seeds)))]
   }
-  return new Map([...byFile].map(([file, seeds]) => [file, [...new Set(seeds)].sort((a, b) => a - b).join()]))
 }

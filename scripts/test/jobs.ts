@@ -1,5 +1,5 @@
 /** Divides the test files into jobs, one process each, and decides which job starts when. */
-import { recordedSeeds } from './ci-selection.ts'
+import { isNarrowedInCi } from './ci-selection.ts'
 import { FILES_MAX, needsLoader } from './compile-job.ts'
 import { costs } from './costs.ts'
 import type { Selection, Tier } from './select.ts'
@@ -11,6 +11,8 @@ export interface Job {
   tier: Tier
   /** The value of `SEEDS`. */
   seeds?: string
+  /** The files of which only the tests run that catch planted bugs. */
+  narrowed?: readonly string[]
   /** Runs in virtual time, and keeps a CPU busy. Other jobs run in real time, and wait for much of it. */
   computes: boolean
   /** An estimate. */
@@ -31,11 +33,8 @@ const isolated = ['browser', 'cluster', 'level']
 /** Groups that never wait for a real timer. */
 const computing = ['property', 'sim', 'tidy', 'transcript']
 
-/**
- * Neighbouring files of one group form a job. With `--ci`, a search has a second job for the seeds that catch planted
- * bugs. The longest jobs come first.
- */
-export function planJobs ({ files, tier, isWhole }: Selection): Job[] {
+/** Neighbouring files of one group form a job. The longest jobs come first. */
+export function planJobs ({ files, tier, isWhole }: Selection, isNarrowed: (file: string) => boolean = isNarrowedInCi): Job[] {
   const secondsMax = tier === 'ci' || (tier === 'all' && isWhole) ? jobSeconds.long : jobSeconds.short
   const jobs: Job[] = []
   let last: Job | undefined
@@ -54,10 +53,8 @@ export function planJobs ({ files, tier, isWhole }: Selection): Job[] {
       if (!isAlone) last = jobs.at(-1)
     }
   }
-  for (const [file, seeds] of tier === 'ci' ? recordedSeeds() : []) {
-    if (!isWhole && !files.includes(file)) continue
-    const seconds = secondsOf(file, tier) / 4
-    jobs.push({ name: `${nameOf(file)} with SEEDS=${seeds}`, files: [file], tier, seeds, computes: isComputeOnly(file), seconds })
+  if (tier === 'ci' && isWhole) {
+    for (const job of jobs) job.narrowed = job.files.filter(file => isNarrowed(file))
   }
   return jobs.sort((a, b) => b.seconds - a.seconds)
 }
@@ -95,5 +92,5 @@ export function isComputeOnly (file: string): boolean {
 export function secondsOf (file: string, tier: Tier): number {
   const name = nameOf(file)
   if (tier === 'quick' || !exceedsQuickTier(file)) return costs.quick[name] ?? 0.5
-  return costs.all[name] ?? (isolated.includes(groupOf(file)) ? 30 : 6)
+  return costs[tier][name] ?? costs.all[name] ?? (isolated.includes(groupOf(file)) ? 30 : 6)
 }

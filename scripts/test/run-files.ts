@@ -7,7 +7,8 @@ import { pathToFileURL } from 'node:url'
 import { isDeepStrictEqual } from 'node:util'
 import tape from 'tape'
 import { takeHiddenErrors } from '../../test/support/hidden-errors.ts'
-import { hasDefaultSeeds } from '../../test/support/seeds.ts'
+import { hasDefaultSeeds, setRecordedSeeds } from '../../test/support/seeds.ts'
+import type { Recorded } from './ci-selection.ts'
 import { cpuMs } from './cpu-time.ts'
 import { searches } from './searches.ts'
 
@@ -46,19 +47,31 @@ runnable.run = function (this: tape.Test) {
   run.call(this)
 }
 
-// With SEEDS, only the seeded tests of a search run. Tape calls this as it declares a test at the top level of a file.
-let seededTitles: readonly string[] | undefined
+// With SEEDS, only the seeded tests of a search run, and in a narrowed file only those that catch planted bugs. Tape
+// calls `push()` as it declares a test at the top level of a file.
+let isWanted: ((title: string) => boolean) | undefined
+const declared = new Set<string>()
 const { _results: results } = (tape as unknown as { getHarness (): { _results: { push (test: { name: string, _skip: boolean }): void } } }).getHarness()
 const { push } = results
 results.push = function (test) {
-  if (seededTitles?.every(title => !test.name.includes(title)) === true) test._skip = true
+  if (isWanted?.(test.name) === false) test._skip = true
+  declared.add(test.name)
   push.call(this, test)
 }
 
-// For `npm run reach`. A test that starts this program must not pass the variable on.
-const { TEST_REACH } = process.env
+// For `npm run reach` and `--ci`. A test that starts this program must not pass these variables on.
+const { TEST_REACH, TEST_RECORDED = '{}' } = process.env
 delete process.env.TEST_REACH
+delete process.env.TEST_RECORDED
+const recorded = JSON.parse(TEST_RECORDED) as Record<string, Recorded>
 const recordReach = TEST_REACH === undefined ? undefined : await (await import('./reach/recorder.ts')).startRecorder(TEST_REACH)
+
+function filterOf (file: string): typeof isWanted {
+  const titles = recorded[file]?.titles
+  if (titles !== undefined) return title => titles.includes(title)
+  const parts = hasDefaultSeeds ? undefined : searches[file.slice('test/'.length, -'.test.ts'.length)]
+  return parts && (title => parts.some(part => title.includes(part)))
+}
 
 function enqueue ([first, ...others]: readonly string[]): void {
   if (first === undefined) return
@@ -67,10 +80,14 @@ function enqueue ([first, ...others]: readonly string[]): void {
     const started = performance.now()
     const cpuBefore = cpuMs()
     try {
-      if (!hasDefaultSeeds) seededTitles = searches[file.slice('test/'.length, -'.test.ts'.length)]
+      isWanted = filterOf(file)
+      declared.clear()
+      setRecordedSeeds(recorded[file]?.seeds ?? [])
       await import(pathToFileURL(module).href)
+      const lost = recorded[file]?.titles?.find(title => !declared.has(title))
+      if (lost !== undefined) throw new Error(`No test has the title "${lost}", which catches a planted bug. Run npm run mutants -- --save`)
     } finally {
-      seededTitles = undefined
+      isWanted = undefined
       // Tape runs tests in the order in which they were declared, so these follow the tests of the file.
       tape('end of file', async (t) => {
         t.comment(`file took ${Math.round(performance.now() - started)} ms, ${Math.round(cpuMs() - cpuBefore)} ms of CPU`)

@@ -7,6 +7,8 @@ import { text } from 'node:stream/consumers'
 import { beginRun } from '../../test/support/folders.ts'
 import { olderReleases } from '../../test/support/left-out.ts'
 import { shortRunFlags } from '../../test/support/node-flags.ts'
+import type { Recorded } from './ci-selection.ts'
+import { recordedOf } from './ci-selection.ts'
 import { compileJob } from './compile-job.ts'
 import { engineOf, isolation } from './engines.ts'
 import type { Job } from './jobs.ts'
@@ -82,11 +84,19 @@ interface Run {
   fault: string | null
 }
 
-async function runTape ({ files, tier, reachFolder, seeds = process.env.SEEDS }: Job, timeoutMinutes: number): Promise<Run> {
+/** The value of `TEST_RECORDED`, which makes `--ci` run what catches the planted bugs. */
+function recordedIn ({ files, narrowed = [] }: Job): string {
+  const entryOf = (file: string): Recorded => ({ ...recordedOf(file), ...!narrowed.includes(file) && { titles: undefined } })
+  return JSON.stringify(Object.fromEntries(files.map(file => [file, entryOf(file)])))
+}
+
+async function runTape (job: Job, timeoutMinutes: number): Promise<Run> {
+  const { files, tier, reachFolder, seeds = process.env.SEEDS } = job
+  const recorded = tier === 'ci' && seeds === undefined ? recordedIn(job) : undefined
   const [engine] = files.map(engineOf)
   const wrapper = engine === undefined ? [] : isolation(files)
   const { args, remove } = await compileJob(files)
-  const env = { ...environmentOf(tier), TEST_ENGINE: engine, TEST_REACH: reachFolder, SEEDS: seeds }
+  const env = { ...environmentOf(tier), TEST_ENGINE: engine, TEST_REACH: reachFolder, TEST_RECORDED: recorded, SEEDS: seeds }
   // Into a file: through a pipe, each of tens of thousands of lines would wake this process.
   const folder = mkdtempSync(join(tmpdir(), 'quorum-level-tap-'))
   const report = join(folder, 'tap')

@@ -54,6 +54,7 @@ cluster/overload lib/core/origin
 cluster/partition lib/core
 cluster/prompt examples/cluster
 cluster/queues lib/add-ons/queue
+cluster/rare-flags lib/tools/command/serve examples/cluster
 cluster/readme examples/one-process.js docs/tutorial.md docs/table-changes.md docs/embedding.md docs/recovery.md docs/operations.md docs/reference/replicator.md
 cluster/recipes lib/tools/command/serve lib/run lib/tools/command/program examples/data-nodes docs/deploying.md docs/tls.md
 cluster/recovery lib/core
@@ -243,6 +244,7 @@ tidy/ci .ci
 tidy/mutant-runner test/sim/mutants
 tidy/release scripts/release
 tidy/runner scripts/test
+tidy/selection scripts/test
 transcript/admission lib/core
 transcript/broken-links lib/core
 transcript/crash-matrix lib/core

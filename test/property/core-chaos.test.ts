@@ -7,7 +7,7 @@ import { ViewState } from '../../lib/core/members/view-state.ts'
 import { Role } from '../../lib/core/views/role.ts'
 import { coreChaos } from '../support/core-chaos.ts'
 import type { CoreCluster } from '../support/core-cluster.ts'
-import { chosenSeeds, hasDefaultSeeds } from '../support/seeds.ts'
+import { hasDefaultSeeds, seedsOrList } from '../support/seeds.ts'
 import { isQuick, isWhole, scaled, searchSeeds } from '../support/tier.ts'
 
 // The last ones cut logs, which is rare.
@@ -18,7 +18,7 @@ const planted = Array.from({ length: 800 }, (_, i) => i)
 tape('random schedules, crashes, partitions and clocks leave equal replicas and true outcomes', { timeout: 240_000 }, async (t) => {
   const fresh = Array.from({ length: scaled(50) }, () => Math.floor(Math.random() * 2 ** 32))
   const total = { views: 0, admissions: 0, exclusions: 0, copies: 0, truncations: 0, cuts: 0, losses: 0, leases: 0, remnants: 0, joins: 0, leaves: 0, moves: 0, syncs: 0, relays: 0, committed: 0 }
-  for (const seed of chosenSeeds ?? [...fixed, ...fresh]) {
+  for (const seed of seedsOrList([...fixed, ...fresh])) {
     const { differences, cluster } = attempt(seed)
     if (differences.length > 0) {
       // What is wrong comes last: the transcript is long, and its seed gives it again.

@@ -2,7 +2,7 @@
 import tape from 'tape'
 import { behindSlowCall, outage, overload, slowAmongQuick } from './harness/contention.ts'
 import { addOne, distantClient, times } from './harness/distant-client.ts'
-import { chosenSeeds, seedsOr } from '../support/seeds.ts'
+import { seedsOr, seedsOrList } from '../support/seeds.ts'
 
 const timeout = { timeout: 600_000 }
 const seeds = seedsOr(1, 8)
@@ -25,7 +25,7 @@ for (const place of ['node', 'client'] as const) {
   })
 
   tape(`contention on a ${place}: an outage is no LEVEL_CONFLICT`, timeout, async (t) => {
-    for (const seed of chosenSeeds ?? [...seeds, SAME_INSTANT]) {
+    for (const seed of seedsOrList([...seeds, SAME_INSTANT])) {
       const { endings, share, story } = await outage(seed, place)
       t.deepEqual([endings['LEVEL_CONFLICT aborted'], (endings.ok ?? 0) < 30, share < 1.26], [undefined, true, true], story)
     }

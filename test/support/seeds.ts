@@ -17,9 +17,21 @@ export function seedRange (first: number, last: number): number[] {
 /** For assertions that a search has reached some state: other seeds need not reach it. */
 export const hasDefaultSeeds: boolean = chosenSeeds === undefined
 
-/** The chosen seeds, or else those from `first` to `last`. */
+let recordedSeeds: readonly number[] = []
+
+/** With `--ci`, the runner sets the seeds that catch the planted bugs of the next file. */
+export function setRecordedSeeds (seeds: readonly number[]): void {
+  recordedSeeds = seeds
+}
+
+/** The chosen seeds, or else these, with the recorded ones that they lack. */
+export function seedsOrList (seeds: readonly number[]): number[] {
+  return chosenSeeds ?? [...new Set([...seeds, ...recordedSeeds])]
+}
+
+/** The same for the seeds from `first` to `last`. */
 export function seedsOr (first: number, last: number): number[] {
-  return chosenSeeds ?? seedRange(first, last)
+  return seedsOrList(seedRange(first, last))
 }
 
 /** For a file that takes one seed in a run: the chosen one, or else `fallback`. */

@@ -2,7 +2,7 @@
  * Scales a search down. The quick tier runs its first tenth, and `--ci` the first of its `parts`. Any other run has all
  * of it. Import this in the test file itself, not in a helper: the runner looks there.
  */
-import { chosenSeeds, hasDefaultSeeds, seedRange } from './seeds.ts'
+import { hasDefaultSeeds, seedRange, seedsOrList } from './seeds.ts'
 
 const { TEST_TIER } = process.env
 
@@ -25,7 +25,7 @@ export function partOf<T> (cases: readonly T[], parts: number): T[] {
 
 /** Those of the seeds from 1 to `count` that run. `SEEDS` replaces them. */
 export function searchSeeds (count: number, parts: number): number[] {
-  return chosenSeeds ?? partOf(seedRange(1, count), parts)
+  return seedsOrList(partOf(seedRange(1, count), parts))
 }
 
 /** A number of runs, or a count that is expected of them. */

@@ -3,6 +3,7 @@
  *
  *     npm run reach                  measures each file that has no passing record yet, and reports
  *     npm run reach -- unit/net      measures only the files whose path contains one of these words
+ *     npm run reach -- --all         also measures every test in full, which the choice does not need
  *     npm run reach -- --report      measures nothing
  *     npm run reach -- --save        also writes the chosen files into the selection
  */
@@ -25,7 +26,7 @@ const BUDGET_SECONDS = 240
 const CHOSEN_FILE = 'scripts/test/reach/chosen.ts'
 
 const { values: flags, positionals: words } = parseArgs({
-  allowPositionals: true, options: { report: { type: 'boolean' }, save: { type: 'boolean' } }
+  allowPositionals: true, options: { all: { type: 'boolean' }, report: { type: 'boolean' }, save: { type: 'boolean' } }
 })
 const library = readLibrary()
 const plan = planMeasurement()
@@ -52,8 +53,8 @@ async function measureMissing (planned: readonly Job[]): Promise<void> {
   })
 }
 
-function labelOf (file: string, { tier, seeds }: Job): string {
-  return `${nameOf(file)}${seeds !== undefined ? ' (recorded seeds)' : tier === 'ci' ? '' : ` (${tier})`}`
+function labelOf (file: string, { tier, narrowed }: Job): string {
+  return `${nameOf(file)}${narrowed?.includes(file) === true ? ' (narrowed)' : tier === 'ci' ? '' : ` (${tier})`}`
 }
 
 function recordsOf (jobs: readonly Job[]): Array<Reach & { name: string }> {
@@ -77,14 +78,12 @@ function writeList (name: string, lines: readonly string[]): void {
   console.log(`${String(lines.length).padStart(6)} in ${path}`)
 }
 
-await measureMissing(plan.all)
 await measureMissing(plan.required)
 const required = recordsOf(plan.required)
 const byRequired = reachOf(required)
-// A part of a search reaches no more than all of it, so the other files need no run at the scale of the selection.
-const candidateJobs = jobsInSelection(plan.candidates.filter(file => chosenForReach.includes(nameOf(file)) ||
-  readReach(library, file, { tier: 'all' })?.functions.some(id => !byRequired.has(id))))
+const candidateJobs = jobsInSelection(plan.candidates)
 await measureMissing(candidateJobs)
+if (flags.all === true) await measureMissing(plan.all)
 await closeCompiler()
 
 const records = recordsOf(jobs)
@@ -105,7 +104,7 @@ Of the ${library.functions.length} functions of lib, these reach:
 ${share(byRequired)}  a plain run without the files that are chosen for their reach
 ${share(reachWith(chosenForReach))}  a plain run with the saved choice
 ${share(reachWith(chosenNames))}  a plain run with the files above, which take ${Math.round(chosen.reduce((sum, file) => sum + file.cpuSeconds, 0))} s of CPU
-${share(byAll)}  all tests
+${share(byAll)}  all measured tests
 `)
 const measured = new Set(records.map(({ name }) => name))
 writeList('only-slow-tests', library.functions.filter(id => byAll.has(id) && !byPlainRun.has(id)))

@@ -16,16 +16,16 @@ export interface Reach {
   functions: string[]
 }
 
-type Scale = Pick<Job, 'tier' | 'seeds'>
+type Scale = Pick<Job, 'tier' | 'narrowed'>
 
 export function folderOf (library: Library): string {
   return `.tmp/reach/${library.hash}`
 }
 
 /** A file that runs alike in every tier has one record. In these two groups, `--ci` leaves out the older releases. */
-function recordPath (library: Library, file: string, { tier, seeds }: Scale): string {
+function recordPath (library: Library, file: string, { tier, narrowed }: Scale): string {
   const isReduced = isScaled(file) || (tier === 'ci' && ['cluster', 'released'].includes(groupOf(file)))
-  const scale = seeds !== undefined ? 'seeds' : isReduced ? tier : 'all'
+  const scale = narrowed?.includes(file) === true ? 'narrowed' : isReduced ? tier : 'all'
   return `${folderOf(library)}/${scale}/${nameOf(file).replaceAll('/', '+')}.json`
 }
 

@@ -1,8 +1,8 @@
 /** Which runs of test files the measurement needs. */
 import { leftOut } from '../../../test/support/left-out.ts'
-import { isRequiredInCi } from '../ci-selection.ts'
+import { isNarrowedInCi, isRequiredInCi } from '../ci-selection.ts'
 import type { Job } from '../jobs.ts'
-import { planJobs } from '../jobs.ts'
+import { planJobs, secondsOf } from '../jobs.ts'
 import { select } from '../select.ts'
 import { exceedsQuickTier, isNamedBy } from '../tiers.ts'
 
@@ -16,6 +16,9 @@ const neverChosen = [
   'unit/add-ons/table/csv-imports', 'unit/bench', 'unit/install', 'unit/tools/command/sql'
 ]
 
+/** A file that takes longer in full would use too much of the budget to be chosen. */
+const CANDIDATE_SECONDS_MAX = 60
+
 export interface Plan {
   /** The jobs of `npm test -- --all`. */
   all: Job[]
@@ -27,11 +30,13 @@ export interface Plan {
 
 export function planMeasurement (): Plan {
   const all = select(['--all'], leftOut)
-  const slow = all.files.filter(exceedsQuickTier)
+  const slow = all.files.filter(file => exceedsQuickTier(file) && secondsOf(file, 'all') <= CANDIDATE_SECONDS_MAX)
+  const isNarrowed = (file: string): boolean => isNarrowedInCi(file, [])
+  const selected = planJobs({ files: all.files.filter(isRequiredInCi), tier: 'ci', isWhole: true }, isNarrowed)
   return {
     all: planJobs(all),
-    required: [...planJobs(select(['--quick'], leftOut)), ...planJobs({ files: slow.filter(isRequiredInCi), tier: 'ci', isWhole: true })],
-    candidates: slow.filter(file => !isRequiredInCi(file) && !neverChosen.some(name => isNamedBy(file, name)))
+    required: [...planJobs(select(['--quick'], leftOut)), ...selected],
+    candidates: slow.filter(file => (isNarrowed(file) || !isRequiredInCi(file)) && !neverChosen.some(name => isNamedBy(file, name)))
   }
 }
 

@@ -5,7 +5,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { Replicator } from '../../../../index.ts'
 import { NativeStore } from '../../../../lib/replicator/split-keys/native-store.ts'
-import { chosenSeeds } from '../../../support/seeds.ts'
+import { seedsOr } from '../../../support/seeds.ts'
 import { defer, tempDirectory } from '../../../support/toolkit.ts'
 import { heal, inspect, writeDisplacedStore } from './displaced-stores.ts'
 import type { Level } from './support.ts'
@@ -13,7 +13,7 @@ import { smallTables } from './support.ts'
 
 const timeout = 120_000
 
-for (const seed of chosenSeeds ?? [1, 2]) {
+for (const seed of seedsOr(1, 2)) {
   test(`the check heals each key that get() misreads, seed ${seed}`, { timeout }, async t => {
     const location = await tempDirectory(t)
     const keys = await writeDisplacedStore(location, seed)
