@@ -3,8 +3,10 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
+import { Replicator } from '../../index.ts'
 import { authority } from '../interop/certificate.ts'
 import { compileCommand } from '../support/cluster/compile.ts'
 import { runCommand } from '../support/run-command.ts'
@@ -40,8 +42,13 @@ test('the flags of serve reach its node, its monitor and its TLS', { timeout }, 
   await once(child, 'message')
 
   const host = `127.0.0.1:${monitorPort}`
-  const { schema, tls } = (await (await fetch(`http://${host}/node.json`)).json()).stats
-  t.deepEqual([schema, tls.mode, tls.expiresSoon], [7, 'allow', true])
+  const { tls } = await (await fetch(`http://${host}/node.json`)).json()
+  t.deepEqual([tls.mode, tls.expiresSoon], ['allow', true])
+  const db = new MemoryLevel()
+  defer(t, () => db.close())
+  const observer = Replicator(db, { role: 'observer', peers: [`127.0.0.1:${port}`], secret: files.secret, schema: 7 })
+  await observer.ready()
+  t.equal(observer.stats().schema, 7, 'an embedded node joins with that schema, and a newline in its secret')
   await (await fetch(`http://${host}/status.json`)).json()
   t.ok(asked.length > 0, 'the status asks the other monitor')
   const post = async (route: string, body: object) =>

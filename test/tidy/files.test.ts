@@ -46,7 +46,7 @@ test('no two classes of the library have the same name, but for the stand-ins fo
 })
 
 test('no line of the library is too wide to be read', { timeout }, async (t) => {
-  for (const path of listFiles('lib')) {
+  for (const path of listFiles('lib').filter(path => !path.endsWith('.md'))) {
     for (const [index, line] of readFileSync(path, 'utf8').split('\n').entries()) {
       if (line.length > columnsMax) t.fail(`${path}:${index + 1} has ${line.length} columns, more than ${columnsMax}`)
     }

@@ -49,7 +49,9 @@ export function rowAddress (params: URLSearchParams, key: readonly unknown[]): s
 }
 
 /** A warning, with a link to each row that has caused it. */
-export function warning ({ params }: View, message: string, keys: ReadonlyArray<Warning['key']>, color = 'fair'): Content {
+export function warning (
+  { params }: View, message: string, keys: ReadonlyArray<Warning['key']>, color = 'fair'
+): Content {
   const links = keys.map((key, i) => {
     const text = keys.length === 2 ? `Open the ${i === 0 ? 'first' : 'second'} row.` : 'Open the row.'
     return Array.isArray(key) && [' ', element('a', { className: 'whole', href: rowAddress(params, key) }, text)]
