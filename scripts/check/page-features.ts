@@ -71,6 +71,7 @@ async function bundlesOf ({ entries }: Minimum): Promise<Array<{ path: string, t
   const { outputFiles } = await build({
     entryPoints: entries.map(entry => `dist/${entry}`),
     outdir: 'dist',
+    outbase: 'dist',
     bundle: true,
     minifyWhitespace: true,
     minifyIdentifiers: true,

@@ -20,7 +20,7 @@ export const alwaysSelected: readonly string[] = [
   ...['bypasses', 'children', 'failing-health', 'forward', 'guard', 'idle', 'refusals', 'same-as-leveldb', 'steering', 'stop']
     .map(name => `cluster/run/${name}`),
   // The HTTP transport, which relies on details of Node.js's server
-  'unit/net/transports/http',
+  'unit/net/transports/http', 'unit/net/transports/http-advice',
   // The options, flags and entry points that no other selected test uses
   'cluster/rare-flags', 'unit/add-ons/adapters/session', 'unit/add-ons/compat/compat', 'unit/replicator/peer-address',
   'unit/replicator/read-cache/replaced', 'unit/tools/command/export-archive',

@@ -367,6 +367,7 @@ unit/net/strangers
 unit/net/tls
 unit/net/tls-watcher
 unit/net/transports/http
+unit/net/transports/http-advice lib/replicator/listen-order.ts
 unit/node/expiring-keys
 unit/node/image-interruptions
 unit/node/image-log

@@ -14,7 +14,7 @@ import test from 'tape'
 import type { Test } from 'tape'
 import { z } from 'zod'
 import { freePorts } from '../../examples/cluster/free-ports.ts'
-import { Replicator } from '../../index.ts'
+import { httpStatusOf, Replicator } from '../../index.ts'
 import { SessionStore } from '../../lib/add-ons/adapters/session.ts'
 import { connect } from '../../lib/add-ons/client/index.ts'
 import { queue } from '../../lib/add-ons/queue/index.ts'
@@ -35,7 +35,7 @@ const modules: Record<string, object> = {
   express: { default: express },
   'express-session': { default: session },
   'memory-level': { MemoryLevel },
-  'quorum-level': { Replicator },
+  'quorum-level': { httpStatusOf, Replicator },
   'quorum-level/client': { connect: patientConnect },
   'quorum-level/queue': { queue },
   'quorum-level/serve': { serve },

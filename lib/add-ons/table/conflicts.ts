@@ -3,6 +3,7 @@ import type { KeyDetails } from '../../replicator/transactions/conflict-key.ts'
 import { keyDescribers } from '../../replicator/transactions/conflict-key.ts'
 import { prefixWithin } from '../handle/claims.ts'
 import { decodeKey, entryPrefix, isRowKey } from './keys.ts'
+import { cached } from './schema/cached.ts'
 import type { TableStorage } from './storage.ts'
 
 /** Describes a key of one sublevel, given without its prefix. */
@@ -13,7 +14,7 @@ const byDatabase = new WeakMap<object, Map<string, Describer>>()
 
 export function describeConflicts (storage: TableStorage): void {
   const { db } = storage.handle
-  const describers = byDatabase.getOrInsert(db, new Map())
+  const describers = cached(byDatabase, db, () => new Map())
   describers.set(prefixWithin(db, storage.level('rows')), key => describeRow(storage, key))
   describers.set(prefixWithin(db, storage.level('meta')), key => describeEntry(storage, key))
   keyDescribers.set(db, key => {

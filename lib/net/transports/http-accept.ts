@@ -14,7 +14,10 @@ import { PROTOCOL } from './http-dial.ts'
 
 /** An HTTP/2 server works only with TLS and `allowHTTP1`. Frameworks such as Hono have one type for all four. */
 export type HttpServer =
-  PlainServer<any, any> | SecureServer<any, any> | Http2Server<any, any, any, any> | Http2SecureServer<any, any, any, any>
+  | PlainServer<any, any>
+  | SecureServer<any, any>
+  | Http2Server<any, any, any, any>
+  | Http2SecureServer<any, any, any, any>
 
 /** A replicator, or an exchange. */
 export interface Acceptor {

@@ -102,7 +102,8 @@ function statusError ({ statusCode = 0 }: http.IncomingMessage, isSecure: boolea
 function adviceFor (statusCode: number, isSecure: boolean): string {
   if (statusCode >= 500) return 'Is the node behind that server running?'
   if (statusCode >= 300 && statusCode < 400) {
-    return `Nodes follow no redirects. ${isSecure ? 'Give the final address and path' : `${HTTPS_ADVICE} and its HTTPS port`}`
+    const remedy = isSecure ? 'Give the final address and path' : `${HTTPS_ADVICE} and its HTTPS port`
+    return `Nodes follow no redirects. ${remedy}`
   }
   const advice = 'Does that server call attach(), and does each proxy forward this path and the header Upgrade?'
   // nginx and Caddy answer plain text on an HTTPS port with 400.

@@ -2,6 +2,13 @@ import type { Mutant } from './index.ts'
 
 export const httpMutants: readonly Mutant[] = [
   {
+    name: 'http: a write whose outcome is unknown gets a 4xx',
+    file: 'lib/base/http-status.ts',
+    find: "outcome === 'unknown' ? 503",
+    replace: "outcome === 'unknown' ? 409",
+    test: 'test/unit/base/http-status.test.ts'
+  },
+  {
     name: 'http: an HTTP range excludes its bound lte',
     file: 'lib/add-ons/http-api/scope.ts',
     find: 'stored(lt, next(lte))',

@@ -30,6 +30,13 @@ export const toolMutants: readonly Mutant[] = [
     test: 'test/unit/tools/command/access-line.test.ts'
   },
   {
+    name: 'tool: a comment in a list of secrets goes on after a CR',
+    file: 'lib/tools/command/serve/access-list.ts',
+    find: '|\\r(?!\\n))',
+    replace: ')',
+    test: 'test/unit/tools/command/access-line.test.ts'
+  },
+  {
     name: 'tool: a dump can be read by every user',
     file: 'lib/tools/command/admin/output-file.ts',
     find: "'wx', 0o600",

@@ -61,7 +61,7 @@ test("requests of our own ignore a proxy's global agent", { timeout }, async t =
   const plainUrl = new URL(`http://${host}:${plainAddress.port}`)
   t.deepEqual(await fetchFromMonitor(plainUrl, 'status.json', timeout), {})
   for (const url of [plainUrl, new URL(`https://${host}:${secureAddress.port}`)]) {
-    t.equal(await ask({ url, addresses: () => [host] }), null, `the health check of ${url.protocol}`)
+    t.equal(await ask({ url, addresses: () => [host] }), 200, `the health check of ${url.protocol}`)
   }
 })
 
