@@ -24,6 +24,11 @@ export interface RowQuery extends EntryQuery {
   readonly first: string
 }
 
+export interface SnapshotQuery extends EntryQuery {
+  /** An open snapshot of the database, to read instead of its current state. */
+  readonly snapshot?: object | undefined
+}
+
 export interface CountQuery extends Omit<RangeQuery, 'reverse'> {
   /** Keys with this prefix are not counted. */
   readonly except: string
@@ -72,7 +77,7 @@ export interface CacheWrite {
  * undefined if the caller must use an iterator instead. The caller owns the arrays of a result.
  */
 export interface CachedRanges {
-  read (query: EntryQuery): Promise<CachedEntries | undefined>
+  read (query: SnapshotQuery): Promise<CachedEntries | undefined>
   /** Like `read()`, followed by a `getMany()` of the entries' rows. */
   readRows (query: RowQuery): Promise<CachedRows | undefined>
   /** Counts the keys of a range, up to its limit. A miss reads that many keys, in pieces. */

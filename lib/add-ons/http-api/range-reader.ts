@@ -27,6 +27,9 @@ export class RangeReader<Value = Uint8Array> {
   #upper: { lt?: Uint8Array }
   #iterator: AbstractIterator<AnyLevel, Uint8Array, Value> | null = null
   #closing: Promise<void> | undefined
+  /** The entries that `startWith()` has given and `next()` has not yet returned, in reverse order. */
+  #given: Array<[Uint8Array, Value]> = []
+  #endsWithGiven = false
 
   constructor (db: AnyLevel, { gte, lt, ...options }: RangeOptions) {
     this.#db = db
@@ -40,13 +43,19 @@ export class RangeReader<Value = Uint8Array> {
 
   /** Call it only within a `Reads.run()` that was given this reader. */
   async next (): Promise<[Uint8Array, Value] | undefined> {
-    this.#iterator ??= await this.#open()
-    const entry = await this.#iterator.next()
+    if (this.#given.length === 0 && this.#endsWithGiven) return undefined
+    const entry = this.#given.pop() ?? await (this.#iterator ??= await this.#open()).next()
     if (entry === undefined) return undefined
     if (this.#options.reverse === true) this.#upper = { lt: entry[0] }
     else this.#lower = { gt: entry[0] }
     this.onEntry?.(entry[0], entry[1])
     return entry
+  }
+
+  /** Gives a new reader the first entries of its range, which were read elsewhere. It must not skip afterwards. */
+  startWith (entries: ReadonlyArray<[Uint8Array, Value]>, areAll: boolean): void {
+    this.#given = entries.toReversed()
+    this.#endsWithGiven = areAll
   }
 
   /** Moves an ascending reader to a later key. */

@@ -101,8 +101,9 @@ export const find: Route = (node, request, root) => {
       const { query: resolved, readAs, warnings } = await readOne(reads, () => resolveQuery(target, { ...query, eq }))
       const search = contains === undefined ? undefined : new SearchStep(table, contains, field)
       const range = new QueryRange(table, index, resolved)
-      const entries = snapshot.entries(table, range)
       const page = { left: all ? Infinity : limit ?? adminLimits.pageItems, last: '', end: null as object | null }
+      // One more entry shows whether a page follows.
+      const entries = snapshot.entries(table, range, page.left + 1)
       async function read (): Promise<object[]> {
         const lines: object[] = []
         for (let size = 0; size < PIECE_SIZE && page.end === null;) {

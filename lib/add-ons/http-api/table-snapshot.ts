@@ -18,6 +18,7 @@ import {
   definitionsKeyOf, descriptionKeyOf, metaPrefixOf, prefixOfKey, rowsPrefixOf
 } from '../table/table-prefixes.ts'
 import { buildReport } from './build-report.ts'
+import { startFromCache } from './cached-start.ts'
 import type { IndexReport } from './protocol.ts'
 import { RangeReader } from './range-reader.ts'
 import type { Reads } from './read-limiter.ts'
@@ -92,14 +93,21 @@ export class TableSnapshot {
     return (index && await this.get(metaPrefixOf(table.prefix) + entryPrefix(index.id) + position)) ?? position
   }
 
-  entries (table: StoredTable, range: QueryRange): IndexEntries {
+  /** `expected` is the number of entries that the caller will probably read, if it knows that. */
+  entries (table: StoredTable, range: QueryRange, expected = 0): IndexEntries {
     const { index, start, bounds } = locate(table, range)
     // The keys are read as bytes: text does not give the position of a key that is not UTF-8.
     const options = { gte: Buffer.from(bounds.gte), lt: Buffer.from(bounds.lt), reverse: range.reverse }
     const reader = new RangeReader<string>(this.#db, { ...this.#state, ...options, valueEncoding: 'utf8' })
     const metaLength = metaPrefixOf(table.prefix).length
+    let mayUseCache = expected > 0
     const next = async (): Promise<ScannedEntry | undefined> => {
-      const entry = range.isEmpty ? undefined : await reader.next()
+      if (range.isEmpty) return undefined
+      if (mayUseCache) {
+        mayUseCache = false
+        await startFromCache(this.#db, reader, { ...this.#state, ...bounds, reverse: range.reverse, limit: expected })
+      }
+      const entry = await reader.next()
       if (entry === undefined) return undefined
       const stored = Buffer.from(entry[0]).toString()
       const position = stored.slice(start.length)

@@ -7,7 +7,7 @@
 import type { AnyLevel } from '../../base/any-level.ts'
 import type { TextEntry } from '../../base/bounded-reads.ts'
 import type {
-  CachedEntries, CachedRanges, CachedRows, CountQuery, EntryQuery, RangeQuery, RowQuery
+  CachedEntries, CachedRanges, CachedRows, CountQuery, EntryQuery, RangeQuery, RowQuery, SnapshotQuery
 } from '../../database/store-cache.ts'
 import type { Join } from './joins.ts'
 import { allPass, join } from './joins.ts'
@@ -46,16 +46,23 @@ export class RangeReads implements CachedRanges {
     this.#loader = loader
   }
 
-  async read (query: EntryQuery): Promise<CachedEntries | undefined> {
+  async read (query: SnapshotQuery): Promise<CachedEntries | undefined> {
+    const state = this.#state
+    const { snapshot, byteLimit, test } = query
     const ids = this.#idsOf(query, query.reverse, ENTRIES_MAX)
     if (ids === undefined) return undefined
-    const wait = this.#waitFor(ids)
+    const wait = snapshot === undefined ? this.#waitFor(ids) : null
     if (wait !== null) await wait
-    if (!this.#showsStore) return undefined
+    const version = state.versionOf(snapshot)
+    if (version === undefined || !this.#showsStore(snapshot)) return undefined
 
-    const found = this.#find(ids, query)
-    if (found === undefined) return { ...await this.#loader.read(ids, query.byteLimit), hasPassed: false }
-    const hasPassed = query.test !== undefined && allPass(found, null, query.test, this.#state.version)
+    const found = this.#find(ids, query, version)
+    if (found === undefined) {
+      // The result of an older snapshot could not be kept.
+      if (version !== state.version) return undefined
+      return { ...await this.#loader.read(ids, byteLimit, snapshot), hasPassed: false }
+    }
+    const hasPassed = test !== undefined && allPass(found, null, test, state.version)
     return await this.#pacer.resolve({ entries: found.map(pairOf), isCut: false, hasPassed })
   }
 
@@ -64,9 +71,9 @@ export class RangeReads implements CachedRanges {
     if (ids === undefined) return undefined
     const wait = this.#waitFor(ids)
     if (wait !== null) await wait
-    if (!this.#showsStore) return undefined
+    if (!this.#showsStore()) return undefined
 
-    const found = this.#find(ids, query)
+    const found = this.#find(ids, query, this.#state.version)
     const items = found === undefined ? null : join(this.#values, found, query)
     const rowsWait = items === null ? null : this.#waitForRows(items)
     if (found !== undefined && items !== null && rowsWait === null) {
@@ -86,7 +93,7 @@ export class RangeReads implements CachedRanges {
     if (ids === undefined) return undefined
     const wait = this.#waitFor(ids)
     if (wait !== null) await wait
-    if (!this.#showsStore) return undefined
+    if (!this.#showsStore()) return undefined
 
     const state = this.#state
     const count = this.#spans.count(ids, idOf(query.except), state.version)
@@ -117,15 +124,18 @@ export class RangeReads implements CachedRanges {
     return gate.passes ? null : gate.waitForKeys(items.map(({ id }) => keyOfId(id)))
   }
 
-  /** Whether a read of the database now shows just what the store holds. It does not while a key may be overdue. */
-  get #showsStore (): boolean {
-    return this.#state.servesRanges && this.#state.host.expired?.cutoffOf(null) == null
+  /** Whether a read shows just what the store holds. The database hides overdue keys, and adds unapplied writes. */
+  #showsStore (snapshot?: object): boolean {
+    const { expired, unapplied } = this.#state.host
+    if (!this.#state.servesRanges || expired?.cutoffOf(snapshot) != null) return false
+    // Without a snapshot, the gate has waited for the unapplied writes.
+    return snapshot === undefined || unapplied.overlayOf({ snapshot }) === null
   }
 
   /** The entries of a query, if all are known with their values, and fit its byte limit. It counts the read. */
-  #find (ids: RangeQuery, { byteLimit }: EntryQuery): Entry[] | undefined {
+  #find (ids: RangeQuery, { byteLimit }: EntryQuery, version: number): Entry[] | undefined {
     const state = this.#state
-    const found = this.#spans.find(ids, state.version)
+    const found = this.#spans.find(ids, version)
     if (found !== undefined && lengthOf(found) < (byteLimit?.bytesMax ?? Infinity)) {
       state.hits++
       return found

@@ -39,7 +39,6 @@ export class NodeReadCache implements AttachableCache {
   readonly #loader: SpanLoader
   /** The keys of the writes in flight. It is cleared whenever there are none. */
   readonly #written = new HashFilter(WRITTEN_FILTER_BITS)
-  readonly #snapshotVersions = new WeakMap<object, number>()
   #hasBeenOn = false
   #writesInFlight = 0
 
@@ -81,7 +80,7 @@ export class NodeReadCache implements AttachableCache {
   }
 
   onSnapshot (snapshot: object): void {
-    this.#snapshotVersions.set(snapshot, this.#state.version)
+    this.#state.snapshotVersions.set(snapshot, this.#state.version)
   }
 
   // Writes.
@@ -114,7 +113,7 @@ export class NodeReadCache implements AttachableCache {
   // Point reads.
 
   #get (stored: PointApi, key: Data, options: ReadOptions): Promise<Value> {
-    const version = this.#versionOf(options)
+    const version = this.#state.versionOf(options.snapshot)
     if (version === undefined || isTooLong(key)) return stored._get.call(this.#db, key, options)
     const id = idOf(key)
     const hash = hashOfId(id)
@@ -135,7 +134,7 @@ export class NodeReadCache implements AttachableCache {
   }
 
   #getMany (stored: PointApi, keys: Data[], options: ReadOptions): Promise<Value[]> {
-    const version = this.#versionOf(options)
+    const version = this.#state.versionOf(options.snapshot)
     if (version === undefined || keys.length > KEYS_MAX || keys.some(isTooLong)) {
       return stored._getMany.call(this.#db, keys, options)
     }
@@ -163,12 +162,6 @@ export class NodeReadCache implements AttachableCache {
       for (const { item } of misses) if (item !== null) this.#values.drop(item)
       throw error
     })
-  }
-
-  /** The version of the store that a read sees; undefined if the read must bypass the cache. */
-  #versionOf ({ snapshot }: ReadOptions): number | undefined {
-    if (!this.#state.isOn) return undefined
-    return snapshot == null ? this.#state.version : this.#snapshotVersions.get(snapshot)
   }
 
   /** Decides whether the item answers a read of this version, and counts the read. */

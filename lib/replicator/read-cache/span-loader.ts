@@ -72,11 +72,12 @@ export class SpanLoader {
     this.#recent.forget()
   }
 
-  // Loads. Each takes its snapshot within the call.
+  // Loads. Each opens its iterator within the call.
 
-  async read (query: RangeQuery, byteLimit: ByteLimit | undefined): Promise<BoundedEntries> {
+  /** A `snapshot` must have the current version: the writes that it may lack are then all in flight, or yet to come. */
+  async read (query: RangeQuery, byteLimit: ByteLimit | undefined, snapshot?: object): Promise<BoundedEntries> {
     const mark = this.#recent.mark()
-    const iterator = this.#iterate(query, true)
+    const iterator = this.#iterate(query, true, snapshot)
     const progress = check(iterator)
     const result = byteLimit === undefined
       ? { entries: await iterator.all(), isCut: false }
@@ -113,10 +114,10 @@ export class SpanLoader {
     return { all: progress.count, excepted }
   }
 
-  #iterate (query: RangeQuery, hasValues: boolean): TextIterator {
+  #iterate (query: RangeQuery, hasValues: boolean, snapshot: object | null = null): TextIterator {
     const { reverse } = query
     const limit = query.limit > LIMIT_MAX ? -1 : query.limit
-    const options = { reverse, limit, keyEncoding: 'utf8', valueEncoding: 'utf8' } as const
+    const options = { reverse, limit, snapshot, keyEncoding: 'utf8', valueEncoding: 'utf8' } as const
     return this.#store.iterate(boundsOf(query), options, hasValues) as TextIterator
   }
 

@@ -87,8 +87,9 @@ class Model {
     const getMany = (keys: string[], options: Options): unknown => this.#points._getMany(keys, options)
     this.cache = new NodeReadCache({ status: 'open', getMany } as never, pool, { now: () => 0, nextTurn () {} })
     const iterate = this.#iterate.bind(this)
+    const host = { gate: { passes: true }, store: { iterate }, unapplied: { overlayOf: () => null }, hasPlainReads: () => true }
     // As in LevelDB, only a read of one key may see a later state than that of its call.
-    this.#points = this.cache.attach({ gate: { passes: true }, store: { iterate }, hasPlainReads: () => true } as never, {
+    this.#points = this.cache.attach(host as never, {
       _get: (key: string, options: Options) => this.#later(() => valueIn(options.snapshot?.state ?? this.#state, key, options)),
       _getMany: (keys: string[], options: Options) => {
         const values = keys.map(key => valueIn(options.snapshot?.state ?? this.#state, key, options))
@@ -111,9 +112,9 @@ class Model {
     else this.#read()
   }
 
-  #iterate (bounds: Bounds, options: RangeQuery & { keyEncoding?: string }, hasValues: boolean): ModelIterator {
+  #iterate (bounds: Bounds, options: RangeQuery & Pick<Options, 'snapshot'> & { keyEncoding?: string }, hasValues: boolean): ModelIterator {
     const random = this.#random
-    const entries = rangeIn(this.#state, bounds, options.reverse).map(([key, value]): ModelEntry =>
+    const entries = rangeIn(options.snapshot?.state ?? this.#state, bounds, options.reverse).map(([key, value]): ModelEntry =>
       [options.keyEncoding === 'utf8' ? key : Buffer.from(key), hasValues ? value : undefined])
     const hasSkipped = this.#skips || (options.keyEncoding === undefined && random.next() < 0.1)
     if (hasSkipped) entries.shift()
@@ -191,7 +192,7 @@ class Model {
     } else {
       this.#skips = random.next() < 0.05
       if (kind === 'count') this.#count(this.#query())
-      else this.#readRange(this.#query(), kind === 'rows')
+      else this.#readRange(this.#query(), kind === 'rows', kind === 'range' ? options.snapshot : undefined)
       this.#skips = false
     }
   }
@@ -211,9 +212,9 @@ class Model {
     this.#check(`the count of ${JSON.stringify(query)}`, this.cache.ranges.count({ ...query, except }), allowed)
   }
 
-  #readRange (range: RangeQuery, hasRows: boolean): void {
+  #readRange (range: RangeQuery, hasRows: boolean, snapshot: Options['snapshot']): void {
     const random = this.#random
-    const [state, start] = [this.#state, this.#states.length - 1]
+    const [state, start] = [snapshot?.state ?? this.#state, this.#states.length - 1]
     const first = random.pick(['c', 'c', 'c', 'cé'])
     const prefix = random.pick(['', '', '', 'c', 'a'])
     const name = hasRows ? first : 'no rows'
@@ -222,8 +223,9 @@ class Model {
     const byteLimit = random.next() < 0.3 ? TWO_ENTRIES : undefined
     const query = { ...range, first, prefix, byteLimit, test: random.next() < 0.8 ? test : undefined }
     const all = rangeIn(state, range, range.reverse).slice(0, range.limit)
-    const read = hasRows ? this.cache.ranges.readRows(query) : this.cache.ranges.read(query)
+    const read = hasRows ? this.cache.ranges.readRows(query) : this.cache.ranges.read({ ...query, snapshot })
     this.#check(`the range ${JSON.stringify(query)}`, read.then(result => {
+      if (result === undefined) return snapshot === undefined ? 'nothing' : 'right'
       const { entries, isCut, hasPassed, values } = result as Awaited<ReturnType<NodeReadCache['ranges']['readRows']>> & {}
       if (!isDeepStrictEqual(entries, isCut ? all.slice(0, entries.length) : all)) return entries
       const passes = entries.every(([key, value], i) => verdictOf(name, values?.[0], key, value, values?.[i + 1]))
