@@ -27,6 +27,8 @@ export class Item {
   since: number
   /** The estimated heap that the item takes. */
   bytes = 0
+  /** The number of items that the pool counts it as. */
+  count = 0
   /** Its index in the pool; -1 once it is dropped. */
   slot = -1
   /** Whether it was read since the pool last considered it for eviction. */

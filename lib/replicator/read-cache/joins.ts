@@ -1,24 +1,58 @@
 /** Follows the entries of a span to the cached values that they point to, and remembers which have passed a test. */
 import type { EntryTest, RowQuery } from '../../database/store-cache.ts'
-import { hashOfId, idOf } from './keys.ts'
+import { hashOfId, idOf, isTooLong } from './keys.ts'
 import type { Entry } from './span.ts'
 import type { CachedValue, ValueTable } from './values.ts'
 
 /** The item of the key `first`, and that of each entry's row. All are valid. */
 export type Join = [first: CachedValue, ...rows: CachedValue[]]
 
-/** Returns null if one of the values is not cached, or is being written. The entries must have their values. */
-export function join (values: ValueTable, entries: readonly Entry[], query: RowQuery): Join | null {
-  const first = itemOf(values, query.first)
-  if (first?.awaits !== null) return null
-  const items: Join = [first]
-  const prefix = idOf(query.prefix)
-  for (const entry of entries) {
-    const row = hasRowAt(entry, prefix) ? entry.row : findRow(values, entry, query.prefix)
-    if (row?.awaits !== null) return null
-    items.push(row)
+/** Bounds the memory of the prefixes, which clients choose. */
+const PREFIXES_MAX = 256
+
+/**
+ * Each entry keeps a pointer to its row, which saves a lookup. All callers share it, so it counts only for the prefix
+ * under which it was found. Invariant: no two prefixes ever get the same number.
+ */
+export class Joins {
+  readonly #values: ValueTable
+  readonly #prefixNumbers = new Map<string, number>()
+  #lastNumber = 0
+
+  constructor (values: ValueTable) {
+    this.#values = values
   }
-  return items
+
+  /** Returns null if one of the values is not cached, or is being written. The entries must have their values. */
+  find (entries: readonly Entry[], { first, prefix }: RowQuery): Join | null {
+    const firstItem = this.#itemOf(first)
+    if (firstItem?.awaits !== null || isTooLong(prefix)) return null
+    const items: Join = [firstItem]
+    const number = this.#numberOf(prefix)
+    for (const entry of entries) {
+      if (entry.row === null || entry.row.isDropped || entry.rowPrefix !== number) {
+        entry.row = this.#itemOf(prefix + (entry.value as string))
+        entry.rowPrefix = number
+        entry.passedTest = null
+      }
+      if (entry.row?.awaits !== null) return null
+      items.push(entry.row)
+    }
+    return items
+  }
+
+  #numberOf (prefix: string): number {
+    const known = this.#prefixNumbers.get(prefix)
+    if (known !== undefined) return known
+    if (this.#prefixNumbers.size === PREFIXES_MAX) this.#prefixNumbers.clear()
+    this.#prefixNumbers.set(prefix, ++this.#lastNumber)
+    return this.#lastNumber
+  }
+
+  #itemOf (key: string): CachedValue | null {
+    const id = idOf(key)
+    return this.#values.find(id, hashOfId(id)) ?? null
+  }
 }
 
 /**
@@ -36,22 +70,4 @@ export function allPass (entries: readonly Entry[], items: Join | null, test: En
     entry.passedAt = version
     return true
   })
-}
-
-/** Whether the entry's pointer leads to its row under this prefix. All callers share it, whatever their prefix. */
-function hasRowAt ({ row, rowPrefixLength }: Entry, prefix: string): boolean {
-  if (row === null || row.isDropped) return false
-  return rowPrefixLength === prefix.length && row.id.startsWith(prefix)
-}
-
-function findRow (values: ValueTable, entry: Entry, prefix: string): CachedValue | null {
-  entry.row = itemOf(values, prefix + (entry.value as string)) ?? null
-  entry.rowPrefixLength = idOf(prefix).length
-  entry.passedTest = null
-  return entry.row
-}
-
-function itemOf (values: ValueTable, key: string): CachedValue | undefined {
-  const id = idOf(key)
-  return values.find(id, hashOfId(id))
 }

@@ -1,7 +1,7 @@
 import type { Item } from './item.ts'
 import { HashFilter } from './keys.ts'
 
-/** Bounds the pauses of the garbage collector, which grow with the number of items. */
+/** Bounds the pauses of the garbage collector, which grow with the number of items. An entry counts as one. */
 const ITEMS_MAX = 2 ** 22
 /** A pool counts as full from this share of its size. */
 const FULL_SHARE = 0.9
@@ -21,6 +21,7 @@ export class CachePool {
   readonly #missesMax: number
   #misses = 0
   #bytes = 0
+  #count = 0
   #hand = 0
 
   constructor (bytesMax: number, itemsMax = ITEMS_MAX) {
@@ -31,7 +32,7 @@ export class CachePool {
   }
 
   get isFull (): boolean {
-    return this.#bytes > FULL_SHARE * this.bytesMax || this.#items.length > FULL_SHARE * this.#itemsMax
+    return this.#bytes > FULL_SHARE * this.bytesMax || this.#count > FULL_SHARE * this.#itemsMax
   }
 
   get isNearlyEmpty (): boolean {
@@ -54,14 +55,14 @@ export class CachePool {
   }
 
   /** Adds an item that its table already holds. Like `resize()`, this may drop any item, including this one. */
-  add (item: Item, bytes: number): void {
+  add (item: Item, bytes: number, count = 1): void {
     item.slot = this.#items.push(item) - 1
-    this.resize(item, bytes)
+    this.resize(item, bytes, count)
   }
 
-  resize (item: Item, bytes: number): void {
-    this.#charge(item, bytes)
-    while (this.#bytes > this.bytesMax || this.#items.length > this.#itemsMax) {
+  resize (item: Item, bytes: number, count = 1): void {
+    this.#charge(item, bytes, count)
+    while (this.#bytes > this.bytesMax || this.#count > this.#itemsMax) {
       this.#hand = (this.#hand + 1) % this.#items.length
       const candidate = this.#items[this.#hand] as Item
       if (candidate.isUsed) candidate.isUsed = false
@@ -77,10 +78,12 @@ export class CachePool {
       last.slot = item.slot
     }
     item.slot = -1
-    this.#charge(item, 0)
+    this.#charge(item, 0, 0)
   }
 
-  #charge (item: Item, bytes: number): void {
+  #charge (item: Item, bytes: number, count: number): void {
+    this.#count += count - item.count
+    item.count = count
     this.#bytes += bytes - item.bytes
     item.table.bytes += bytes - item.bytes
     item.bytes = bytes

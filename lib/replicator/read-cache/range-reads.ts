@@ -10,7 +10,7 @@ import type {
   CachedEntries, CachedRanges, CachedRows, CountQuery, EntryQuery, RangeQuery, RowQuery, SnapshotQuery
 } from '../../database/store-cache.ts'
 import type { Join } from './joins.ts'
-import { allPass, join } from './joins.ts'
+import { allPass, Joins } from './joins.ts'
 import { boundsOf, idOf, isTooLong, keyOfId, KEYS_MAX } from './keys.ts'
 import type { Pacer } from './pacer.ts'
 import type { SpanLoader } from './span-loader.ts'
@@ -34,14 +34,14 @@ export interface RangeParts {
 export class RangeReads implements CachedRanges {
   readonly #state: CacheState
   readonly #pacer: Pacer
-  readonly #values: ValueTable
+  readonly #joins: Joins
   readonly #spans: SpanTable
   readonly #loader: SpanLoader
 
   constructor ({ state, pacer, values, spans, loader }: RangeParts) {
     this.#state = state
     this.#pacer = pacer
-    this.#values = values
+    this.#joins = new Joins(values)
     this.#spans = spans
     this.#loader = loader
   }
@@ -74,7 +74,7 @@ export class RangeReads implements CachedRanges {
     if (!this.#showsStore()) return undefined
 
     const found = this.#find(ids, query, this.#state.version)
-    const items = found === undefined ? null : join(this.#values, found, query)
+    const items = found === undefined ? null : this.#joins.find(found, query)
     const rowsWait = items === null ? null : this.#waitForRows(items)
     if (found !== undefined && items !== null && rowsWait === null) {
       return await this.#pacer.resolve(this.#rowsOf(found, items, query))

@@ -197,7 +197,7 @@ export class SpanTable implements ItemTable {
 
   #insert (span: Span): void {
     this.#sorted.splice(this.#indexOf(span.gte), 0, span)
-    this.#pool.add(span, sizeOf(span))
+    this.#pool.add(span, sizeOf(span), 1 + span.entries.length)
     if (this.#sorted.length > SPANS_MAX) this.drop(this.#sorted[hashOfId(span.gte) % SPANS_MAX] as Span)
   }
 
@@ -205,7 +205,7 @@ export class SpanTable implements ItemTable {
   #resize (span: Span, bytes: number): void {
     const { entries, lt, wantsValues } = span
     const isTooLarge = entries.length > 2 * SPAN_ENTRIES || bytes > 2 * SPAN_BYTES
-    if (!isTooLarge || entries.length < 2) return this.#pool.resize(span, bytes)
+    if (!isTooLarge || entries.length < 2) return this.#pool.resize(span, bytes, 1 + entries.length)
     const half = entries.length >> 1
     const middle = (entries[half] as Entry).id
     const upper = new Span(this, span.since, { gte: middle, lt, entries: entries.slice(half), wantsValues })

@@ -16,9 +16,9 @@ export class Entry {
   /** Undefined if the value was not read, is too long, or is not UTF-8. */
   value: string | undefined = undefined
   bytes: number
-  /** The item that the value last pointed to, and the length of the prefix before the value in its id. */
+  /** The item that the value last pointed to, and the number of the prefix under which it did. See `Joins`. */
   row: CachedValue | null = null
-  rowPrefixLength = 0
+  rowPrefix = 0
   /** The name of the test that the entry last passed, and the store's version at that time. */
   passedTest: string | null = null
   passedAt = 0
