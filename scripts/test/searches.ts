@@ -94,6 +94,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'sim/failover': ['a killed process pauses writes for at most 0.8 s', 'under a minority that flaps, stutters or crashes'],
   'sim/folder': ALL,
   'sim/full-disks': ALL,
+  'sim/lists': ALL,
   'sim/model': ALL,
   'sim/moving': ALL,
   'sim/one-state': ALL,

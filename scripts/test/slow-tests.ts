@@ -209,6 +209,7 @@ sim/full-disks lib/replicator/life
 sim/hidden
 sim/idle-time
 sim/late-writes lib/add-ons/archive lib/add-ons/lock
+sim/lists lib/add-ons/table lib/replicator/read-cache
 sim/model lib/core
 sim/moving lib/replicator/autopilot
 sim/observer-outages lib/core

@@ -228,6 +228,8 @@ class SimIterator<K, V> extends AbstractIterator<AbstractLevel<Uint8Array, K, V>
   readonly #wait: () => Promise<void>
   readonly #reverse: boolean
   #at: number
+  /** Like classic-level, the iterator itself ends at its limit. */
+  #left = this.limit
 
   constructor (
     db: AnyLevel<K, V>,
@@ -251,7 +253,7 @@ class SimIterator<K, V> extends AbstractIterator<AbstractLevel<Uint8Array, K, V>
   async _nextv (size: number): Promise<Array<[K, V]>> {
     await this.#wait()
     const found: Entry[] = []
-    while (found.length < size) {
+    for (; found.length < size && this.#left > 0; this.#left--) {
       const entry = this.#entries[this.#at]
       if (entry === undefined) break
       this.#at += this.#reverse ? -1 : 1

@@ -40,7 +40,7 @@ const spanMutants: readonly Mutant[] = [
   inModel('the span beyond a bound includes the next key', 'span-loader', 'copyId(next.slice(0, KEY_LENGTH_MAX))', 'successorOf(next)'),
   // Joins.
   inModel('rows are joined a step after their entries', 'range-reads', 'const rowsWait =', 'await this.#pacer.resolve(await this.#getRows([], query))\n    const rowsWait ='),
-  inModel("an entry's pointer is followed under another prefix", 'joins', 'rowPrefixLength === prefix.length && row.id.startsWith(prefix)', 'true'),
+  inModel("an entry's pointer is followed under another prefix", 'joins', ' || entry.rowPrefix !== number', ''),
   inModel('a pass outlasts a change of the first key', 'joins', 'items?.[0].since ?? 0', '0'),
   inModel('a pass counts for another test', 'joins', 'entry.passedTest === test.name', 'entry.passedTest !== null'),
   {

@@ -65,6 +65,9 @@ const TWO_ENTRIES: ByteLimit = {
   }
 }
 
+/** Stops after one step, when LevelDB may not have checked the entries yet. */
+const ONE_STEP: ByteLimit = { bytesMax: 100, read: async iterator => ({ entries: await iterator.nextv(2), isCut: true }) }
+
 class Model {
   readonly faults: string[] = []
   readonly cache: NodeReadCache
@@ -108,7 +111,7 @@ class Model {
       if (this.#calls[at]!.next().done) this.#calls.splice(at, 1)
     } else if (random.next() < writeShare) this.#calls.push(this.#write())
     else if (random.next() < 0.05) this.#takeSnapshot()
-    else if (random.next() < 0.003) this.cache.reset(true)
+    else if (random.next() < 0.01) this.#replaceFiles()
     else this.#read()
   }
 
@@ -169,6 +172,12 @@ class Model {
     return Buffer.concat([Buffer.from(`\ufeff${this.#serial++}`), Buffer.from(end as string)])
   }
 
+  /** The store changes without a write, as when a snapshot transfer replaces its files. */
+  #replaceFiles (): void {
+    this.#states.push(new Map([...this.#state].filter(() => this.#random.next() < 0.7)))
+    this.cache.reset(true)
+  }
+
   #takeSnapshot (): void {
     const snapshot = { state: this.#state }
     this.cache.onSnapshot(snapshot)
@@ -220,7 +229,7 @@ class Model {
     const name = hasRows ? first : 'no rows'
     const firstValue = hasRows ? valueIn(state, first, { valueEncoding: 'utf8' }) as string : undefined
     const test: EntryTest = { name, passes: (...texts) => verdictOf(name, firstValue, ...texts) }
-    const byteLimit = random.next() < 0.3 ? TWO_ENTRIES : undefined
+    const byteLimit = random.next() < 0.3 ? random.pick([TWO_ENTRIES, ONE_STEP]) : undefined
     const query = { ...range, first, prefix, byteLimit, test: random.next() < 0.8 ? test : undefined }
     const all = rangeIn(state, range, range.reverse).slice(0, range.limit)
     const read = hasRows ? this.cache.ranges.readRows(query) : this.cache.ranges.read({ ...query, snapshot })
@@ -251,7 +260,7 @@ test('read cache: whatever the order of reads and writes, it shows what the stor
   let hits = 0
   for (const seed of searchSeeds(90, 3)) {
     const random = new Random(seed)
-    const pool = new CachePool(random.pick([1500, 5000, 12_000, 100_000, 100_000, 4_000_000]))
+    const pool = new CachePool(random.pick([1500, 5000, 12_000, 100_000, 100_000, 300_000, 4_000_000]))
     const models = Array.from({ length: random.pick([1, 1, 2]) }, () => new Model(random, pool))
     const writeShare = random.pick([0.03, 0.1, 0.3])
     const bytes = (): number => models.reduce((sum, { cache }) => sum + cache.stats!.bytes, 0)

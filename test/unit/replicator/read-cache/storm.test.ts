@@ -1,209 +1,32 @@
 /**
  * Three members on classic-level, the third with `reads: 'local'`, and an observer. All write and read at once through
  * small caches, while one after the other is cut off, reopened or replaced. The seed fixes the choices, but not the
- * timing. The tests in `test/cluster` kill processes, which have the default cache.
+ * timing. In a second storm, each of three members has a process, and one after the other is killed.
  */
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { isDeepStrictEqual } from 'node:util'
 import { ClassicLevel } from 'classic-level'
 import test from 'tape'
 import type { ReplicatorOptions } from '../../../../index.ts'
-import { table } from '../../../../lib/add-ons/table/index.ts'
+import { freePorts } from '../../../../examples/cluster/free-ports.ts'
 import { Random } from '../../../support/check/random.ts'
+import { bundle } from '../../../support/cluster/compile.ts'
 import { searchSeeds } from '../../../support/tier.ts'
-import type { TestNode } from '../../../support/toolkit.ts'
-import { cluster, eventually } from '../../../support/toolkit.ts'
-import { times } from './support.ts'
+import { cluster, defer, eventually, tempDirectory } from '../../../support/toolkit.ts'
+import { ACCOUNTS, ALL, Callers, GROUPS, Storm } from './storm-callers.ts'
+import type { StormOrder, StormReport, StormSetup } from './storm-process.ts'
 
 const timeout = 300_000
 const logger = { debug () {}, info () {}, warn () {}, error () {} }
 const FAULTS = ['cut', 'reopen', 'restart'] as const
 /** The checks between two faults. */
 const CHECKS = 3000
+/** The checks of each member between two kills. */
+const CHECKS_PER_KILL = 150
 
 const OPTIONS: Record<string, ReplicatorOptions> = { c: { reads: 'local' }, d: { role: 'observer', minConsensus: undefined } }
-
-const ACCOUNTS = times(8, i => `account${i}`)
-const LOOSE = [...times(40, i => `loose${i}`), '', 'é', 'ключ', '\ud800', '\ufffd', '😀']
-const COLD = times(300, i => `cold${i}`)
-const COUNTERS = times(4, i => `counter${i}`)
-const TWINS = times(4, i => [`twin${i}a`, `twin${i}b`])
-const ALL = [...ACCOUNTS, ...LOOSE, ...COLD, ...COUNTERS, ...TWINS.flat()]
-const GROUPS = times(6, i => i)
-
-const sum = (values: unknown[]): number => values.reduce<number>((sum, value) => sum + Number(String(value)), 0)
-
-class Storm {
-  readonly faults: string[] = []
-  /** The last acknowledged value of each node's counter. */
-  readonly acknowledged = COUNTERS.map(() => 0)
-  checks = 0
-  serial = 0
-
-  check (isRight: boolean, ...facts: unknown[]): void {
-    this.checks++
-    if (!isRight) this.faults.push(JSON.stringify(facts).slice(0, 400))
-  }
-}
-
-/** The callers of one node. No read that judges another uses the cache. */
-class Callers {
-  readonly rows
-  readonly #storm: Storm
-  readonly #random: Random
-  readonly #index: number
-  readonly #db: any
-  readonly #replicator: TestNode['replicator']
-  readonly #seen = COUNTERS.map(() => 0)
-  readonly #snapshots: any[] = []
-  #isRunning = true
-  #loops: Promise<unknown> = Promise.resolve()
-
-  constructor (storm: Storm, random: Random, { db, replicator }: TestNode, index: number) {
-    this.#storm = storm
-    this.#random = random
-    this.#index = index
-    this.#db = db
-    this.#replicator = replicator
-    this.rows = table(replicator, 'rows', { key: ['id'], indexes: { byGroup: ['group', 'id'] } })
-  }
-
-  start (): void {
-    this.#loops = Promise.all([
-      this.#loop(() => this.#count(), 40),
-      this.#loop(() => this.#write(), 30),
-      ...times(3, () => this.#loop(() => this.#read(), 2))
-    ])
-  }
-
-  async stop (): Promise<void> {
-    this.#isRunning = false
-    await this.#loops
-    await Promise.all(this.#snapshots.map(snapshot => snapshot.close()))
-  }
-
-  async page (group: number, options = {}): Promise<any[]> {
-    return (await this.rows.find('byGroup', { eq: [group], limit: 4, ...options })).rows
-  }
-
-  async #loop (step: () => Promise<unknown>, pauseMs: number): Promise<void> {
-    while (this.#isRunning) {
-      await step().catch(async error => {
-        if (!/^LEVEL_/.test(error.code)) this.#storm.faults.push(error.stack)
-        await delay(20)
-      })
-      if (pauseMs > 2 || this.#random.next() < 0.25) await delay(this.#random.integer(0, pauseMs))
-    }
-  }
-
-  /** Each node alone writes its counter: a key, and a row that is replaced by one with the next number. */
-  async #count (): Promise<void> {
-    const me = this.#index
-    const count = await this.#replicator.transaction(async tx => {
-      const count = Number(await tx.get(COUNTERS[me]!) ?? 0) + 1
-      await tx.put(COUNTERS[me]!, `${count}`)
-      await this.rows.del(`c${me}-${count - 1}`, { tx })
-      await this.rows.put({ id: `c${me}-${count}`, group: 100 + me, count }, { tx })
-      return count
-    })
-    this.#storm.acknowledged[me] = count
-    await this.#checkCounter(me, true)
-  }
-
-  async #write (): Promise<unknown> {
-    const [db, random] = [this.#db, this.#random]
-    const unique = (): string => `${this.#storm.serial++}`
-    const put = (key: string) => {
-      const end = random.pick(['', ' '.repeat(600), '’é', '\ufeff', [0xff, 0xc3], random.next() < 0.1 ? ' '.repeat(17_000) : ''])
-      return { type: 'put', key, value: Buffer.concat([Buffer.from(unique()), Buffer.from(end as string)]), valueEncoding: 'buffer' }
-    }
-    const row = () => ({ id: `r${random.integer(0, 29)}`, group: random.pick(GROUPS), text: unique() })
-    const value = unique()
-    return await random.pick([
-      () => db.batch([put(random.pick(LOOSE))]),
-      () => db.del(random.pick(LOOSE)),
-      () => db.put(random.pick(LOOSE), value, { ttlMs: random.integer(20, 300) }),
-      () => db.batch(times(random.integer(1, 40), () => put(random.pick(random.pick([LOOSE, COLD]))))),
-      () => db.batch(random.pick(TWINS).map(key => ({ type: 'put', key, value }))),
-      () => random.next() < 0.03 &&
-        db.batch([put(random.pick(LOOSE)), ...times(6000, i => ({ type: 'del', key: `none${i}` })), put(random.pick(LOOSE))]),
-      () => random.next() < 0.1 && db.clear({ gte: 'loose2', lt: 'loose3' }),
-      () => this.#replicator.transaction(async tx => {
-        const [from, to] = random.sample(ACCOUNTS, 2) as [string, string]
-        await tx.put(from, `${Number(await tx.get(from)) - 7}`)
-        await tx.put(to, `${Number(await tx.get(to)) + 7}`)
-      }),
-      () => this.rows.put(row()),
-      () => this.rows.put(row(), { ttlMs: random.integer(100, 600) }),
-      () => this.rows.del(row().id)
-    ])()
-  }
-
-  async #read (): Promise<void> {
-    const [db, random, storm] = [this.#db, this.#random, this.#storm]
-    await random.pick([
-      () => this.#checkKeys([random.pick(LOOSE)]),
-      () => this.#checkKeys(times(random.integer(1, 9), () => random.pick(random.pick([LOOSE, LOOSE, COLD])))),
-      () => this.#checkCounter(random.integer(0, 3), false),
-      () => this.#checkCounter(random.integer(0, 3), true),
-      () => this.#checkSnapshot(),
-      () => this.#checkPage(random.pick(GROUPS)),
-      async () => {
-        const values = await db.getMany(ACCOUNTS, { valueEncoding: random.pick(['utf8', 'buffer']) })
-        storm.check(sum(values) === 800, 'the accounts have their sum', values.map(String))
-      },
-      async () => {
-        const [one, other] = await db.getMany(random.pick(TWINS))
-        storm.check(one === other, 'twins are equal', one, other)
-      },
-      async () => {
-        const values = await this.#replicator.transaction(tx => Promise.all(ACCOUNTS.map(key => tx.get(key))))
-        storm.check(sum(values) === 800, 'the accounts have their sum in a transaction', values)
-      }
-    ])()
-  }
-
-  /** Values are unique, so one that `getSync()` finds before and after a read was there throughout. */
-  async #checkKeys (keys: string[]): Promise<void> {
-    const db = this.#db
-    const options = { valueEncoding: this.#random.pick(['utf8', 'buffer']) }
-    const peek = () => keys.map(key => db.getSync(key, options))
-    const before = peek()
-    const values = keys.length === 1 ? [await db.get(keys[0], options)] : await db.getMany(keys, options)
-    const after = peek()
-    keys.forEach((key, i) => {
-      if (before[i] === undefined || !isDeepStrictEqual(before[i], after[i])) return
-      this.#storm.check(isDeepStrictEqual(values[i], after[i]), 'a read equals getSync()', key, `${values[i]}`.trim(), `${after[i]}`.trim())
-    })
-  }
-
-  async #checkCounter (owner: number, isByPage: boolean): Promise<void> {
-    const isConsistent = this.#index < 2
-    const least = Math.max(this.#seen[owner]!, isConsistent ? this.#storm.acknowledged[owner]! : 0)
-    const count = Number((isByPage ? (await this.page(100 + owner))[0]?.count : await this.#db.get(COUNTERS[owner])) ?? 0)
-    this.#storm.check(count >= least, 'a counter is not stale', { node: this.#index, owner, isByPage, count, least })
-    this.#seen[owner] = Math.max(this.#seen[owner]!, count)
-  }
-
-  async #checkSnapshot (): Promise<void> {
-    const [db, random, snapshots] = [this.#db, this.#random, this.#snapshots]
-    if (snapshots.length === 0 || random.next() < 0.1) snapshots.push(db.snapshot())
-    if (snapshots.length > 4) await snapshots.shift().close()
-    const [snapshot, key] = [random.pick(snapshots), random.pick([...LOOSE, ...COUNTERS])]
-    const [stored] = await db.values({ gte: key, lte: key, snapshot }).all()
-    const [value] = random.next() < 0.5 ? [await db.get(key, { snapshot })] : await db.getMany([key, random.pick(COLD)], { snapshot })
-    this.#storm.check(value === stored, 'a read of a snapshot equals its iterator', key, value?.trim(), stored?.trim())
-  }
-
-  /** A row may come and go meanwhile, but one that has stayed must be in a page that is not full. */
-  async #checkPage (group: number): Promise<void> {
-    const stored = () => this.#replicator.transaction(tx => this.page(group, { tx }))
-    const [before, rows, after] = [await stored(), await this.page(group), await stored()]
-    if (!isDeepStrictEqual(before, after) || rows.length === 4) return
-    const isWhole = before.every(row => rows.some(other => isDeepStrictEqual(row, other)))
-    this.#storm.check(isWhole, 'a page equals that of a transaction', this.#index, rows, before)
-  }
-}
 
 for (const seed of searchSeeds(3, 3)) {
   test(`read cache: a storm of reads, writes and faults, seed ${seed}`, { timeout }, async t => {
@@ -268,6 +91,8 @@ for (const seed of searchSeeds(3, 3)) {
         const stored = await replicator.transaction(tx => callers[i]!.page(group, { tx }))
         t.deepEqual(await callers[i]!.page(group), stored, 'at rest, a page equals that of a transaction')
       }
+      await callers[i]!.checkAtRest()
+      t.deepEqual(storm.faults.slice(0, 3), [], 'at rest, all lists are right')
       const values = await db.getMany(ALL)
       await db.close()
       const plain = new ClassicLevel(directory!)
@@ -276,5 +101,58 @@ for (const seed of searchSeeds(3, 3)) {
       await db.open()
       await retry(() => db.put('rejoined', ''))
     }
+  })
+}
+
+for (const seed of searchSeeds(2, 2)) {
+  test(`read cache: a storm of reads, writes and kills, seed ${seed}`, { timeout }, async t => {
+    const random = new Random(seed)
+    const program = join(bundle({ storm: 'test/unit/replicator/read-cache/storm-process.ts' }), 'storm.js')
+    const [folder, ports] = [await tempDirectory(t), await freePorts(3)]
+    const cacheBytes = random.pick([2 ** 15, 2 ** 18])
+    const faults: string[] = []
+    let starts = 0
+
+    function start (index: number) {
+      const setup: StormSetup = { folder, ports, index, cacheBytes, seed: 1000 * seed + starts, start: starts++ }
+      const child = fork(program, [JSON.stringify(setup)], { execArgv: [] })
+      const exit = once(child, 'exit')
+      const member = {
+        report: { checks: 0, hits: 0, phase: 'starting' } as Omit<StormReport, 'faults' | 'acknowledged'>,
+        // An order may meet a process that has just been killed.
+        send: (order: StormOrder) => child.send(order, () => {}),
+        kill: () => Promise.all([exit, child.kill('SIGKILL')])
+      }
+      child.on('message', (report: StormReport) => {
+        member.report = report
+        faults.push(...report.faults)
+        for (const other of members) other.send({ type: 'acknowledge', owner: index, count: report.acknowledged })
+      })
+      child.on('exit', (code, signal) => { if (signal !== 'SIGKILL') faults.push(`member ${index} has ended with ${code ?? signal}`) })
+      defer(t, member.kill)
+      return member
+    }
+
+    const members = [0, 1, 2].map(start)
+    const until = (condition: (member: ReturnType<typeof start>, i: number) => boolean) =>
+      eventually(() => faults.length > 0 || members.every(condition), timeout)
+    const pass = () => {
+      const before = members.map(({ report }) => report.checks)
+      return until(({ report }, i) => report.checks > before[i]! + CHECKS_PER_KILL)
+    }
+    for (const index of random.sample([0, 1, 2], 3)) {
+      await pass()
+      await members[index]!.kill()
+      // The others either wait for it, or continue without it.
+      await delay(random.pick([0, 1500]))
+      members[index] = start(index)
+    }
+    await pass()
+    for (const [type, phase] of [['stop', 'stopped'], ['check', 'checked']] as const) {
+      for (const member of members) member.send({ type })
+      await until(({ report }) => report.phase === phase)
+    }
+    t.deepEqual(faults.slice(0, 3), [], 'all reads are right, also at rest')
+    t.ok(members.every(({ report }) => report.hits > 0), 'each member had hits')
   })
 }
