@@ -54,6 +54,8 @@ const presets = {
   listRows: { full: 20_000, quick: 2000, about: 'in the page of the part list-small; list-large has ten times as many' },
   clientKeys: { full: 1_000_000, quick: 20_000, about: 'beside 1,000, in the cluster from which a new client reads' },
   tableRows: { full: 1_000_000, quick: 20_000, about: 'in a table whose indexes are built and read, and half of that' },
+  cachedLists: { full: 3000, quick: 100, about: 'of 200 rows each in the scenario full-cache; 2,620 fill the default cache' },
+  fullCacheMs: { full: 600_000, quick: 5000, about: 'for which they are read and written' },
   bulkRows: { full: 200_000, quick: 20_000, about: 'that are imported into a table' },
   queueJobs: { full: 1_000_000, quick: 50_000, about: 'that wait in a long queue' },
   queueProcesses: { full: 20, quick: 4, about: 'of workers that share a queue, beside two' },

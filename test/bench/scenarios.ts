@@ -20,6 +20,7 @@ import { expiry } from './scenarios/expiry.ts'
 import { failover } from './scenarios/failover.ts'
 import { fairness } from './scenarios/fairness.ts'
 import { forward } from './scenarios/forward.ts'
+import { fullCache } from './scenarios/full-cache.ts'
 import { gets } from './scenarios/gets.ts'
 import { growth } from './scenarios/growth.ts'
 import { large } from './scenarios/large.ts'
@@ -46,4 +47,4 @@ import { timeouts } from './scenarios/timeouts.ts'
 import { transactions } from './scenarios/transactions.ts'
 import { views } from './scenarios/views.ts'
 
-export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, gets, stores, storeMemory, views, failover, active, existing, survey, run, forward, slowMember, timeouts, catchUp, replacement, memory, growth, large, fairness, transactions, costs, counts, adapters, checkout, embedded, lists, misses, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]
+export const scenarios: readonly Scenario[] = [machine, limits, compare, reads, gets, stores, storeMemory, views, failover, active, existing, survey, run, forward, slowMember, timeouts, catchUp, replacement, memory, growth, large, fairness, transactions, costs, counts, adapters, checkout, embedded, lists, misses, fullCache, tables, tableBulk, queues, changes, live, collection, client, clientSizes, expiry, archive, archiveSnapshot, scrub, sql, scaling, exchange, exchangeMemory]

@@ -11,6 +11,7 @@ import { archive } from 'quorum-level/archive'
 import { exchange } from 'quorum-level/exchange'
 import { monitor, monitorServer } from 'quorum-level/monitor'
 import { serve } from 'quorum-level/serve'
+import { table } from 'quorum-level/table'
 import { featureNamed } from './features.ts'
 import type { Setup } from './part.ts'
 import { CLIENT_SECRET, NODES, SECRET, TOKEN } from './part.ts'
@@ -49,12 +50,15 @@ orders.on('line', step => {
 })
 console.log('ready')
 
-/** Each step runs beside a full read cache. Absent keys fill it without changing the data. */
+/** Each step runs beside a full read cache. Absent keys and empty spans fill it without changing the data. */
 async function fillCache (): Promise<void> {
+  const absent = table(replicator, 'absent', { key: ['id'] })
   for (let i = 0; ; i++) {
     const { bytes, bytesMax } = replicator.stats().cache!
     if (bytes > 0.99 * bytesMax) return
-    // A nearly full cache admits a key at its second read.
-    await db.getMany(Array.from({ length: 500 }, (_, j) => `absent ${i >> 1} ${j} `.padEnd(1000)))
+    // A nearly full cache admits a key or a span at its second read.
+    const keys = Array.from({ length: 200 }, (_, j) => `absent ${i >> 1} ${j} `.padEnd(1000))
+    await db.getMany(keys)
+    await Promise.all(keys.map(key => absent.find('primary', { eq: [key] })))
   }
 }

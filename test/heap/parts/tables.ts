@@ -1,4 +1,4 @@
-/** Tables: bulk changes, filters, builds and checks; and `sql` and `rows`. */
+/** Tables: bulk changes, filters, lists, builds and checks; and `sql` and `rows`. */
 import assert from 'node:assert/strict'
 import { table } from 'quorum-level/table'
 import type { Model, Shape } from '../model.ts'
@@ -9,6 +9,7 @@ import { command, linesOf } from '../tools.ts'
 interface Row { id: string, kind: number, text: string }
 
 const KINDS = 4
+const LISTED_MAX = 100_000
 
 async function open ({ owner }: Scene, hasIndex = false) {
   const rows = table(owner, 'rows', { key: ['id'], indexes: (hasIndex ? { byKind: ['kind'] } : {}) as { byKind: ['kind'] } })
@@ -33,6 +34,24 @@ function * rowsOf (shape: Shape): Generator<Row> {
   for (let i = 0; i < shape.count; i++) yield rowOf(shape, i)
 }
 
+/** Reads each list three times, so that its entries become spans. With tiny rows, they are more than the cache holds. */
+async function readLists (scene: Scene): Promise<void> {
+  const rows = await open(scene, true)
+  const count = Math.min(scene.shape.count, LISTED_MAX)
+  const limit = scene.shape.name === 'tiny' ? 500 : 4
+  for (let from = 0; from + limit <= count; from += Math.max(limit, Math.floor(count / 200))) {
+    const range = { gte: keyOf(from), lte: keyOf(from + limit - 1) }
+    for (let i = 0; i < 3; i++) {
+      assert.equal(await rows.count('primary', range), limit)
+      assert.equal((await rows.find('primary', { ...range, limit, reverse: i === 1 })).rows.length, limit)
+    }
+  }
+  for (let i = 0; i < 3 * KINDS; i++) {
+    const { rows: page } = await rows.find('byKind', { eq: [i % KINDS], limit })
+    assert.deepEqual(page.map(({ id }) => id), Array.from({ length: limit }, (_, j) => keyOf(KINDS * j + i % KINDS)))
+  }
+}
+
 export const tables: Feature = {
   steps (shape) {
     const kept: Model = i => i % KINDS === 0 ? null : 1
@@ -49,6 +68,13 @@ export const tables: Feature = {
         assert.equal(await rows.count('byKind', { eq: [1], filter: ({ text }) => text !== '' }), sizeOf(shape, i => i % KINDS === 1 ? 1 : null))
       },
       compare: hasRows(all, true)
+    }, {
+      name: 'lists',
+      run: readLists,
+      async compare (scene) {
+        await readLists(scene)
+        await hasRows(all, true)(scene)
+      }
     }, {
       name: 'delMany and a check',
       async run (scene) {
