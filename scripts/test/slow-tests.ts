@@ -398,6 +398,7 @@ unit/replicator/read-cache/cache lib/database
 unit/replicator/read-cache/memory
 unit/replicator/read-cache/model
 unit/replicator/read-cache/queries lib/add-ons/table
+unit/replicator/read-cache/remote lib/add-ons/serve lib/add-ons/http-api
 unit/replicator/read-cache/replaced lib/database
 unit/replicator/read-cache/spans lib/add-ons/table
 unit/replicator/read-cache/storm lib/database

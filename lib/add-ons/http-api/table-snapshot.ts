@@ -18,7 +18,7 @@ import {
   definitionsKeyOf, descriptionKeyOf, metaPrefixOf, prefixOfKey, rowsPrefixOf
 } from '../table/table-prefixes.ts'
 import { buildReport } from './build-report.ts'
-import { startFromCache } from './cached-start.ts'
+import { readCached, startFromCache } from './cached-entries.ts'
 import type { IndexReport } from './protocol.ts'
 import { RangeReader } from './range-reader.ts'
 import type { Reads } from './read-limiter.ts'
@@ -84,7 +84,11 @@ export class TableSnapshot {
   async positions (table: StoredTable, range: QueryRange, limit: number): Promise<string[]> {
     const { start, bounds } = locate(table, range)
     if (range.isEmpty) return []
-    const keys = await this.#db.keys<string>({ ...this.#options, ...bounds, reverse: range.reverse, limit }).all()
+    const query = { ...bounds, reverse: range.reverse, limit }
+    const cached = await readCached(this.#db, { ...this.#state, ...query })
+    const keys = cached?.isCut === false
+      ? cached.entries.map(([key]) => key)
+      : await this.#db.keys<string>({ ...this.#options, ...query }).all()
     return keys.map(key => key.slice(start.length))
   }
 

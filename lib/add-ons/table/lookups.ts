@@ -3,7 +3,7 @@
  * gives undefined, now or later, if neither can serve the read. The caller then uses an iterator.
  */
 import type { TextEntry } from '../../base/bounded-reads.ts'
-import { READ_BYTES, readEntries } from '../../base/bounded-reads.ts'
+import { lengthOfEntry, READ_BYTES, readEntries } from '../../base/bounded-reads.ts'
 import type { ByteLimit, CachedEntries, CachedRanges, CachedRows, RangeQuery } from '../../database/store-cache.ts'
 import { storeCaches } from '../../database/store-cache.ts'
 import type { Index } from './keys.ts'
@@ -25,6 +25,8 @@ interface CountedKeys {
   readonly definitions?: string | undefined
 }
 
+/** A node refuses a lookup whose entries have twice this length. */
+const LOOKUP_LENGTH = 128 * 1024
 const ONE_READ: ByteLimit = { bytesMax: READ_BYTES, read: readEntries }
 /** Passed by the values of the rows' sublevel that are rows. */
 const IS_ROW = { name: 'row', passes: (_key: string, text: string) => parseRow(text) !== undefined }
@@ -34,6 +36,8 @@ export class Lookups {
   /** The prefixes in the root database. */
   readonly #prefixes: Record<Space, string>
   readonly #definitionsKey: string
+  /** The mean length of the rows that an iterator has last read, with their keys. */
+  #rowLength = 0
 
   constructor (storage: TableStorage) {
     this.#storage = storage
@@ -43,12 +47,23 @@ export class Lookups {
 
   /** A range of the rows. `hasPassed` says that all values are JSON objects. `isPage` lifts the byte limit. */
   async rows (query: TableQuery, isPage: boolean): Promise<CachedEntries | undefined> {
-    const cache = this.#cacheOf('rows')
-    if (cache === undefined) return undefined
+    const storage = this.#storage
     const { gte, lt } = this.#boundsOf('rows', query)
     const { reverse, limit } = query
-    const result = await cache.read({ gte, lt, reverse, limit, byteLimit: isPage ? undefined : ONE_READ, test: IS_ROW })
+    if (storage.handle.isClient) {
+      if (!storage.isOpen('rows') || limit * this.#rowLength > LOOKUP_LENGTH) return undefined
+      const found = await storage.handle.lookup?.({ gte, lt, reverse, size: limit, first: '', prefix: '' })
+      return found && this.#relative('rows', { entries: found.entries, isCut: false, hasPassed: false })
+    }
+    const byteLimit = isPage ? undefined : ONE_READ
+    const result = await this.#cacheOf('rows')?.read({ gte, lt, reverse, limit, byteLimit, test: IS_ROW })
     return result && this.#relative('rows', result)
+  }
+
+  /** Notes the rows that an iterator has read, so that a client does not keep asking for more than a lookup holds. */
+  onScanned (entries: readonly TextEntry[]): void {
+    if (!this.#storage.handle.isClient || entries.length === 0) return
+    this.#rowLength = entries.reduce((sum, entry) => sum + lengthOfEntry(entry), 0) / entries.length
   }
 
   /** A range of an index, with the definitions and the rows. `hasPassed` says that all entries match their rows. */

@@ -16,8 +16,8 @@ import { HashFilter, hashOfBytes, hashOfId, idOf, isTooLong, KEYS_MAX } from './
 import type { Turns } from './pacer.ts'
 import { Pacer } from './pacer.ts'
 import type { CachePool } from './pool.ts'
-import { RangeReads } from './range-reads.ts'
 import { SpanLoader } from './span-loader.ts'
+import { SpanReads } from './span-reads.ts'
 import { SpanTable } from './span-table.ts'
 import { CacheState } from './state.ts'
 import type { CachedValue } from './values.ts'
@@ -51,7 +51,7 @@ export class NodeReadCache implements AttachableCache {
     const values = this.#values = new ValueTable(pool)
     const spans = this.#spans = new SpanTable(pool)
     const loader = this.#loader = new SpanLoader(state, pool, spans)
-    this.ranges = new RangeReads({ state, pacer, values, spans, loader })
+    this.ranges = new SpanReads({ state, pacer, values, spans, loader })
   }
 
   /** The counts outlast a closed store, since a counter in the metrics must never fall. */

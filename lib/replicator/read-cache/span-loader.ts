@@ -14,11 +14,11 @@ import { check } from './checked-iterator.ts'
 import type { Changes } from './item.ts'
 import { boundsOf, copyId, hashOfId, idOf, KEY_LENGTH_MAX, keyOfId } from './keys.ts'
 import type { CachePool } from './pool.ts'
-import { RecentWrites } from './recent-writes.ts'
 import type { SpanTable } from './span-table.ts'
 import type { Extent } from './span.ts'
 import { Entry, ENTRY_OVERHEAD_BYTES, isCacheableKey } from './span.ts'
 import type { CacheState } from './state.ts'
+import { WrittenKeys } from './written-keys.ts'
 
 /** A longer result must miss twice, since it may be a piece of one long scan. */
 const FIRST_MISS_ENTRIES_MAX = 64
@@ -40,7 +40,7 @@ export class SpanLoader {
   readonly #state: CacheState
   readonly #pool: CachePool
   readonly #spans: SpanTable
-  readonly #recent = new RecentWrites()
+  readonly #written = new WrittenKeys()
 
   constructor (state: CacheState, pool: CachePool, spans: SpanTable) {
     this.#state = state
@@ -57,26 +57,26 @@ export class SpanLoader {
     // No span reaches into the node's own keys.
     if (isReservedAt(key, 0)) return
     // A store without range reads does not pay for the id.
-    if (this.#spans.isEmpty && !this.#recent.isWatched) return this.#recent.add(changes, null)
+    if (this.#spans.isEmpty && !this.#written.isWatched) return this.#written.add(changes, null)
     const id = idOf(key)
-    this.#recent.add(changes, id)
+    this.#written.add(changes, id)
     this.#spans.onWrite(changes, id, key, value)
   }
 
   endWrite (changes: Changes): void {
-    this.#recent.end(changes)
+    this.#written.end(changes)
   }
 
   reset (): void {
     this.#spans.clear()
-    this.#recent.forget()
+    this.#written.forget()
   }
 
   // Loads. Each opens its iterator within the call.
 
   /** A `snapshot` must have the current version: the writes that it may lack are then all in flight, or yet to come. */
   async read (query: RangeQuery, byteLimit: ByteLimit | undefined, snapshot?: object): Promise<BoundedEntries> {
-    const mark = this.#recent.mark()
+    const mark = this.#written.mark()
     const iterator = this.#iterate(query, true, snapshot)
     const progress = check(iterator)
     const result = byteLimit === undefined
@@ -92,7 +92,7 @@ export class SpanLoader {
   }
 
   async count (query: RangeQuery, except: string): Promise<KeyCounts> {
-    const mark = this.#recent.mark()
+    const mark = this.#written.mark()
     const iterator = this.#iterate(query, false)
     const progress = check(iterator)
     const loaded: Entry[] = []
@@ -158,7 +158,7 @@ export class SpanLoader {
 
   /** Covers what a load has read, except for the holes. Returns false if those are unknown. */
   #cover ({ gte, lt, entries, wantsValues }: Extent, mark: number): boolean {
-    const holes = this.#recent.since(mark, gte, lt)
+    const holes = this.#written.since(mark, gte, lt)
     if (holes === null) return false
     const { version } = this.#state
     for (const hole of holes) {
@@ -172,7 +172,7 @@ export class SpanLoader {
   /** Learns that no key lies between a rising upper bound and the next key, so that "up to now" hits from then on. */
   async #reachBeyond (gte: string): Promise<void> {
     if (!this.#state.servesRanges) return
-    const mark = this.#recent.mark()
+    const mark = this.#written.mark()
     const iterator = this.#store.iterate({ gte: keyOfId(gte), lt: RESERVED }, { limit: 1 }, false) as TextIterator
     const progress = check(iterator)
     // The query has its result, and must not fail for keys outside its range. The store reports a failed read itself.

@@ -15,7 +15,7 @@ const spanMutants: readonly Mutant[] = [
   inModel('a span leaves out a loaded key that it cannot hold', 'span-loader', 'if (!isCacheableKey(key)) return -1', 'if (!isCacheableKey(key)) continue'),
   inModel('a span leaves out a written key that it cannot hold', 'span-table', 'if (!isCacheableKey(text)) return this.drop(span)', 'if (!isCacheableKey(text)) return'),
   inModel('a read steps over a gap between spans', 'span-table', 'if (hasGap) return false', ''),
-  inModel('an entry without its value is returned', 'range-reads', 'value?.length ?? Infinity', 'value?.length ?? 0'),
+  inModel('an entry without its value is returned', 'span-reads', 'value?.length ?? Infinity', 'value?.length ?? 0'),
   inModel('a count includes the excepted keys', 'span-table', 'count -= Math.max(0,', 'count -= Math.min(0,'),
   // Only a complete read is kept.
   inModel('a read that stopped early is kept', 'span-loader', 'progress.isComplete && entries.length === progress.count', 'entries.length === progress.count'),
@@ -23,10 +23,10 @@ const spanMutants: readonly Mutant[] = [
   inModel('a read at its limit counts as checked', 'checked-iterator', '(await _nextv.call(inner, 1, options)).length === 0', 'true'),
   // Writes leave holes.
   inModel('a load ignores the writes that overtook it', 'span-loader', 'gte = successorOf(hole)', ''),
-  inModel('a load ignores the writes in flight at its start', 'recent-writes', 'this.#inFlight.values().next().value ?? this.#end', 'this.#end'),
-  inModel('a load is kept after the ring has overflowed', 'recent-writes', 'if (this.#end - mark > KEYS_MAX) return null', ''),
-  inModel('a load is kept although the ring lacks a key', 'recent-writes', 'if (mark < this.#completeFrom) return null', ''),
-  inModel('a load is kept across a reset', 'span-loader', 'this.#recent.forget()', ''),
+  inModel('a load ignores the writes in flight at its start', 'written-keys', 'this.#inFlight.values().next().value ?? this.#end', 'this.#end'),
+  inModel('a load is kept after the ring has overflowed', 'written-keys', 'if (this.#end - mark > KEYS_MAX) return null', ''),
+  inModel('a load is kept although the ring lacks a key', 'written-keys', 'if (mark < this.#completeFrom) return null', ''),
+  inModel('a load is kept across a reset', 'span-loader', 'this.#written.forget()', ''),
   // Splits and merges.
   inModel('the upper half of a split span shows a write early', 'span-table', 'if (Array.isArray(span.awaits)) upper.claim(span.awaits)', ''),
   inModel('a merge shows a write early', 'span-table', 'if (span.awaits !== null) return false', ''),
@@ -39,13 +39,21 @@ const spanMutants: readonly Mutant[] = [
   // The read beyond a bound.
   inModel('the span beyond a bound includes the next key', 'span-loader', 'copyId(next.slice(0, KEY_LENGTH_MAX))', 'successorOf(next)'),
   // Joins.
-  inModel('rows are joined a step after their entries', 'range-reads', 'const rowsWait =', 'await this.#pacer.resolve(await this.#getRows([], query))\n    const rowsWait ='),
+  inModel('rows are joined a step after their entries', 'span-reads', 'const rowsWait =', 'await this.#pacer.resolve(await this.#getRows([], query))\n    const rowsWait ='),
   inModel("an entry's pointer is followed under another prefix", 'joins', ' || entry.rowPrefix !== number', ''),
   inModel('a pass outlasts a change of the first key', 'joins', 'items?.[0].since ?? 0', '0'),
   inModel('a pass counts for another test', 'joins', 'entry.passedTest === test.name', 'entry.passedTest !== null'),
+  inModel('the read of an old snapshot is kept', 'span-reads', 'if (version !== state.version) return undefined', ''),
+  {
+    name: "read cache: a range ignores a snapshot's unapplied writes",
+    file: `${FOLDER}/span-reads.ts`,
+    find: 'snapshot === undefined || unapplied.overlayOf({ snapshot }) === null',
+    replace: 'true',
+    test: 'test/unit/replicator/read-cache/remote.test.ts'
+  },
   {
     name: 'read cache: a read with a byte limit loads all its rows',
-    file: `${FOLDER}/range-reads.ts`,
+    file: `${FOLDER}/span-reads.ts`,
     find: 'query.byteLimit === undefined ? await this.#getRows(entries, query) : undefined',
     replace: 'await this.#getRows(entries, query)',
     test: SPANS
@@ -69,14 +77,14 @@ export const readCacheMutants: readonly Mutant[] = [
   },
   {
     name: 'read cache: a page ignores pending writes',
-    file: `${FOLDER}/range-reads.ts`,
+    file: `${FOLDER}/span-reads.ts`,
     find: 'gate.passes ? null : gate.waitForRange(boundsOf(ids))',
     replace: 'null',
     test: NODES
   },
   {
     name: "read cache: a page ignores its rows' pending writes",
-    file: `${FOLDER}/range-reads.ts`,
+    file: `${FOLDER}/span-reads.ts`,
     find: 'gate.passes ? null : gate.waitForKeys(items.map(({ id }) => keyOfId(id)))',
     replace: 'null',
     test: NODES

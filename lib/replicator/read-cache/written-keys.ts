@@ -9,7 +9,7 @@ const KEYS_MAX = 2048
  *
  * Invariant: each position from `#completeFrom` on holds the id of its key, until the ring overwrites it.
  */
-export class RecentWrites {
+export class WrittenKeys {
   readonly #ring: string[] = []
   /** The position of the next key. */
   #end = 0

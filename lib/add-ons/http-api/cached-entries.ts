@@ -1,6 +1,6 @@
-/** Takes the first entries of a table's page from the node's read cache, which saves most pages an iterator. */
+/** Takes the first entries of a table's range from the node's read cache, which saves most queries their iterators. */
 import type { AnyLevel } from '../../base/any-level.ts'
-import type { TextEntry } from '../../base/bounded-reads.ts'
+import type { BoundedEntries, TextEntry } from '../../base/bounded-reads.ts'
 import { lengthOfEntry, readPiece } from '../../base/bounded-reads.ts'
 import type { ByteLimit, SnapshotQuery } from '../../database/store-cache.ts'
 import { storeCaches } from '../../database/store-cache.ts'
@@ -17,10 +17,15 @@ const ONE_PIECE: ByteLimit = {
   }
 }
 
+/** The entries of a query, up to the size of a piece; undefined if the cache does not serve it. */
+export async function readCached (db: AnyLevel, query: SnapshotQuery): Promise<BoundedEntries | undefined> {
+  const cache = query.snapshot === undefined ? undefined : storeCaches.get(db)
+  return await cache?.ranges.read({ byteLimit: ONE_PIECE, ...query })
+}
+
 /** `query` has the range and the snapshot of `reader`, which has not been read yet. */
 export async function startFromCache (db: AnyLevel, reader: RangeReader<string>, query: SnapshotQuery): Promise<void> {
-  const cache = query.snapshot === undefined ? undefined : storeCaches.get(db)
-  const result = await cache?.ranges.read({ byteLimit: ONE_PIECE, ...query })
+  const result = await readCached(db, query)
   if (result === undefined || result.entries.some(hasLossyKey)) return
   const { entries, isCut } = result
   reader.startWith(entries.map(([key, value]) => [Buffer.from(key), value]), !isCut && entries.length < query.limit)

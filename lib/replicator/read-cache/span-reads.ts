@@ -23,7 +23,7 @@ import type { ValueTable } from './values.ts'
 const ENTRIES_MAX = KEYS_MAX - 1
 const TEXT = { keyEncoding: 'utf8', valueEncoding: 'utf8' } as const
 
-export interface RangeParts {
+export interface SpanParts {
   readonly state: CacheState
   readonly pacer: Pacer
   readonly values: ValueTable
@@ -31,14 +31,14 @@ export interface RangeParts {
   readonly loader: SpanLoader
 }
 
-export class RangeReads implements CachedRanges {
+export class SpanReads implements CachedRanges {
   readonly #state: CacheState
   readonly #pacer: Pacer
   readonly #joins: Joins
   readonly #spans: SpanTable
   readonly #loader: SpanLoader
 
-  constructor ({ state, pacer, values, spans, loader }: RangeParts) {
+  constructor ({ state, pacer, values, spans, loader }: SpanParts) {
     this.#state = state
     this.#pacer = pacer
     this.#joins = new Joins(values)
