@@ -1,6 +1,7 @@
 /** The reads and writes that each node of a storm makes, and the checks of their results. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
+import type { Table } from '../../../../lib/add-ons/table/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import type { Random } from '../../../support/check/random.ts'
 import type { TestNode } from '../../../support/toolkit.ts'
@@ -57,7 +58,7 @@ export class Storm {
 
 /** The callers of one node. No read that judges another uses the cache. */
 export class Callers {
-  readonly rows
+  readonly rows: Table
   readonly #storm: Storm
   readonly #random: Random
   readonly #index: number
