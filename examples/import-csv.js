@@ -16,7 +16,7 @@ export const Product = z.object({
 
 // The zone of the file's times that have none, such as 2027-04-06 09:30. It can be a name like 'Europe/Berlin'.
 const ZONE = 'UTC'
-const LOCAL_TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:[0-5]\d(\.\d{1,3})?)?$/
+const TIME = /^(\d{4}-\d\d-\d\d[T ]\d\d:\d\d(?::[0-5]\d(?:[.,]\d{1,9})?)?) ?(Z|UTC|[+-]\d\d(?::?\d\d)?)?$/
 
 const simplify = name => name.toLowerCase().replace(/[\s"_-]/g, '')
 const fieldOf = name => Object.keys(Product.shape).find(field => simplify(field) === simplify(name))
@@ -26,9 +26,29 @@ const isHeader = names => required.every(field => names.some(name => fieldOf(nam
 /** Adds or replaces the file's rows, and stops at the first bad one. */
 export async function importCsv (table, path, logger = console) {
   const { readText, options } = await inspect(path, logger)
-  // An error of the file or the parser rejects putMany().
-  const records = pipeline(readText, parse(options), () => {})
-  await table.putMany(records, { onProgress: ({ rows }) => logger.log(rows) })
+  // The line of each row that is not stored yet.
+  const lines = []
+  let stored = 0
+
+  async function * rows () {
+    // An error of the file or the parser rejects putMany().
+    for await (const { record, info } of pipeline(readText, parse(options), () => {})) {
+      lines.push(info.lines)
+      yield checked(record)
+    }
+  }
+
+  function onProgress ({ rows }) {
+    lines.splice(0, rows - stored)
+    stored = rows
+    logger.log(rows)
+  }
+
+  await table.putMany(rows(), { onProgress }).catch((error) => {
+    const line = lines[error.position - stored]
+    if (line !== undefined) error.message = `Line ${line}: ${error.message}`
+    throw error
+  })
 }
 
 /** Inserts the file's good rows, and reports the others. Concurrent inserts share a commit, but fail independently. */
@@ -39,14 +59,15 @@ export async function importGoodRows (table, path, logger = console) {
 
   async function store ({ record, info }) {
     try {
-      await table.insert(record)
+      await table.insert(checked(record))
     } catch (error) {
-      if (!rowErrors.includes(error.code)) throw error // A timeout is not the row's fault.
+      // A timeout is not the row's fault.
+      if (!(error instanceof BadCell) && !rowErrors.includes(error.code)) throw error
       skip(info.lines, error)
     }
   }
 
-  const parser = parse({ ...options, info: true, skip_records_with_error: true })
+  const parser = parse({ ...options, skip_records_with_error: true })
   const lineErrors = ['CSV_RECORD_INCONSISTENT_COLUMNS', 'INVALID_OPENING_QUOTE']
   parser.on('skip', error => lineErrors.includes(error.code) ? skip(error.lines, error) : parser.destroy(error))
 
@@ -57,24 +78,55 @@ export async function importGoodRows (table, path, logger = console) {
   await Promise.all(batch.map(store))
 }
 
-// A cell that this does not convert stays text, which the schema refuses.
-function cast (cell, { header, column, quoting }) {
-  if (header) return cell
+// Converts a cell, or throws the reason why it cannot.
+function cast (cell, { column, quoting }) {
   // An empty cell is a missing field. In a column of text, "" is empty text.
   if (cell === '' && (!quoting || ['price', 'inStock', 'countedAt'].includes(column))) return undefined
-  if (column === 'price' && /^[-+]?\d*\.?\d+(e[-+]?\d+)?$/i.test(cell.trim())) return Number(cell)
-  if (column === 'inStock' && /^(true|false)$/i.test(cell)) return cell.toLowerCase() === 'true'
-  if (column === 'countedAt' && LOCAL_TIME.test(cell)) return timeOf(cell) ?? cell
+  if (column === 'price') return numberOf(cell.trim())
+  if (column === 'inStock') return booleanOf(cell.trim())
+  if (column === 'countedAt') return timeOf(cell.trim())
   return cell
 }
 
-// Undefined for an impossible date, and for a time that the zone skips or repeats when its clocks change.
+function numberOf (cell) {
+  if (!/^[-+]?\d*\.?\d+(e[-+]?\d+)?$/i.test(cell)) throw new Error('Write a number like 1250.5')
+  const isLong = /^-?[1-9]\d{15,}$/.test(cell)
+  if (isLong && String(Number(cell)) !== cell) throw new Error('The number would be rounded')
+  return Number(cell)
+}
+
+function booleanOf (cell) {
+  if (!/^(true|false)$/i.test(cell)) throw new Error('Write true or false')
+  return cell.toLowerCase() === 'true'
+}
+
+// The result keeps digits below a millisecond, so that a key or a unique index can refuse them.
 function timeOf (cell) {
+  const [, local, offset] = TIME.exec(cell) ?? []
+  if (local === undefined) throw new Error('Write a time like 2027-04-06 09:30 or 2027-04-06T09:30:00+02:00')
+  if (offset !== undefined) return Temporal.Instant.from(local + offset.replace('UTC', 'Z')).toString()
+  const time = Temporal.PlainDateTime.from(local)
   try {
-    return new Date(Temporal.ZonedDateTime.from(`${cell}[${ZONE}]`, { disambiguation: 'reject' }).epochMilliseconds)
+    return time.toZonedDateTime(ZONE, { disambiguation: 'reject' }).toInstant().toString()
   } catch {
-    return undefined
+    throw new Error(`The zone ${ZONE} skips or repeats this time when its clocks change: add the offset`)
   }
+}
+
+class BadCell extends Error {}
+
+// An error within the parser would end the whole import, so it takes the cell's place until checked() throws it.
+function castOrRefuse (cell, context) {
+  try {
+    return context.header ? cell : cast(cell, context)
+  } catch (error) {
+    return new BadCell(`${context.column} is ${JSON.stringify(cell)}. ${error.message}`)
+  }
+}
+
+function checked (record) {
+  for (const value of Object.values(record)) if (value instanceof BadCell) throw value
+  return record
 }
 
 async function * decode (path) {
@@ -88,6 +140,12 @@ async function * decode (path) {
 
 /** Finds the file's encoding, header and separator. Resolves with a reader of its text, and the parser's options. */
 async function inspect (path, logger) {
+  try {
+    Temporal.Now.zonedDateTimeISO(ZONE)
+  } catch {
+    throw new Error(`ZONE is '${ZONE}', which is no time zone: use a name like 'Europe/Berlin'`)
+  }
+
   // A first pass checks the encoding.
   let start
   try {
@@ -125,7 +183,8 @@ async function inspect (path, logger) {
     trim: true,
     skip_empty_lines: true,
     skip_records_with_empty_values: true,
-    cast
+    info: true,
+    cast: castOrRefuse
   }
   return { readText, options }
 }

@@ -35,8 +35,8 @@ interface Example {
 }
 
 /** The exports of `examples/import-csv.js`, with paths relative to a folder whose `products.csv` has this content. */
-export async function importScope (t: Test, content: string | Uint8Array, logger: Logger = { ...console, log () {} }): Promise<Example> {
-  const source = await readFile('examples/import-csv.js', 'utf8')
+export async function importScope (t: Test, content: string | Uint8Array, logger: Logger = { ...console, log () {} }, zone = 'UTC'): Promise<Example> {
+  const source = (await readFile('examples/import-csv.js', 'utf8')).replace("ZONE = 'UTC'", `ZONE = '${zone}'`)
   const hash = createHash('sha256').update(source).digest('hex').slice(0, 12)
   const { Product, importCsv, importGoodRows } = await importFromNpm<Example>(`${PARSER}-${hash}`, [PARSER], source)
   const folder = await tempDirectory(t)

@@ -5,10 +5,10 @@ import { table } from '../../../../lib/add-ons/table/index.ts'
 import { importScope } from '../../../support/csv.ts'
 import { caught, served, timeout } from './support.ts'
 
-async function runImport (t: Test, name: 'import' | 'skip', file: string | Uint8Array) {
+async function runImport (t: Test, name: 'import' | 'skip', file: string | Uint8Array, zone?: string) {
   const [warnings, skipped]: [string[], string[]] = [[], []]
   const logger = { log () {}, warn: (line: string) => warnings.push(line), error: (line: string) => skipped.push(line) }
-  const { Product, importCsv, importGoodRows } = await importScope(t, file, logger)
+  const { Product, importCsv, importGoodRows } = await importScope(t, file, logger, zone)
   const products = table(served(t).node, 'products', { schema: Product, key: ['sku'], indexes: { byPrice: ['price'] } })
   await products.ready()
   const error = await caught((name === 'import' ? importCsv : importGoodRows)(products, 'products.csv'))
@@ -92,4 +92,43 @@ test('a year of hourly times without a zone is imported whole, whatever the zone
   const cells = ['06.04.2027', '2027-02-30 09:00', '1806969600', '2027-04-06', '2027-04-06T11:00:00+02:00', '']
   const { skipped, rows } = await runImport(t, 'skip', `sku,name,price,countedAt\n${cells.map((cell, i) => `${i},Lamp,1,${cell}\n`).join('')}`)
   t.deepEqual([skipped.length, rows.map((row: any) => row.countedAt)], [4, ['2027-04-06T09:00:00.000Z', undefined]])
+})
+
+const timed = (cells: string[]) => `sku,name,price,countedAt\n${cells.map((cell, i) => `${i},Lamp,1,${cell}\n`).join('')}`
+
+test('the imports store the times that databases and programs export', { timeout }, async (t) => {
+  const cells = [
+    '2027-04-06 09:30:00+02', '2027-04-06 09:30:00+02:00', '2027-04-06 09:30:00.000456', '2027-04-06T09:30+02:00',
+    '2027-04-06 09:30:00 +0200', '2027-04-06 07:30:00 UTC', '2027-04-06T07:30Z', '2027-04-06 09:30'
+  ]
+  for (const name of ['import', 'skip'] as const) {
+    const { rows } = await runImport(t, name, timed(cells), 'Europe/Berlin')
+    t.deepEqual(rows.map((row: any) => row.countedAt), cells.map(() => '2027-04-06T07:30:00.000Z'))
+  }
+  const { Product, importCsv } = await importScope(t, timed(['2027-04-06 09:30:00.000001', '2027-04-06 09:30:00.000002']))
+  const counts = table(served(t).node, 'counts', { schema: Product, key: ['countedAt'] } as any)
+  t.match((await caught(importCsv(counts, 'products.csv'))).message, /^Line 2: .*whole milliseconds/, 'one event does not replace another')
+})
+
+test('a refusal names the line, the cell and the reason, and a wrong zone is named once', { timeout }, async (t) => {
+  const before = `Prices\n${timed(Array(1500).fill('2027-04-06 09:30'))}\n`
+  const faults = [
+    ['a,Lamp,1,2027-03-28 02:30', /^Line 1504: countedAt is "2027-03-28 02:30". The zone Europe\/Berlin skips or repeats/],
+    ['a,Lamp,1,2027-10-31 02:30', /^Line 1504: countedAt is "2027-10-31 02:30". The zone Europe\/Berlin skips or repeats/],
+    ['a,Lamp,1,2027-02-30 09:30', /^Line 1504: countedAt is "2027-02-30 09:30". .*(range|invalid)/i],
+    ['a,Lamp,1,06.04.2027', /^Line 1504: countedAt is "06.04.2027". Write a time like/],
+    ['a,Lamp,9007199254740993,', /^Line 1504: price is "9007199254740993". The number would be rounded/],
+    ['a,,1,', /^Line 1504: The row is invalid: name/]
+  ] as const
+  for (const [line, message] of faults) {
+    const { error, rows } = await runImport(t, 'import', `${before}${line}\nz,Desk,1,\n`, 'Europe/Berlin')
+    t.match(error.message, message)
+    t.equal(rows.length, 1500)
+  }
+  const { skipped } = await runImport(t, 'skip', `${before}${faults[0][0]}`, 'Europe/Berlin')
+  t.match(skipped.join(), faults[0][1])
+  for (const name of ['import', 'skip'] as const) {
+    const { error, skipped, rows } = await runImport(t, name, timed(['2027-04-06 09:30', '2027-04-06 10:30']), 'CEST')
+    t.deepEqual([error.message, skipped, rows], ["ZONE is 'CEST', which is no time zone: use a name like 'Europe/Berlin'", [], []])
+  }
 })

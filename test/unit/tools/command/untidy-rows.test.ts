@@ -3,6 +3,7 @@ import { open, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import test from 'tape'
+import { z } from 'zod'
 import { parseExact } from '../../../../lib/add-ons/http-api/json-numbers.ts'
 import { csvOf, jsonOf } from '../../../../lib/add-ons/data-page/client/tabulate.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
@@ -175,23 +176,34 @@ test("the manual's import reads its export back unchanged", { timeout }, async (
   await writeFile(join(folder, 'products.json'), `\ufeff${(await run(`rows ${source.node} products --json`)).stdout}\r\n \n`)
   const copy = table(target.replicator, 'copy', { key: ['sku'] })
   await copy.ready()
-  await manual('docs/data.md').run('import-json', { products: copy, open: (name: string) => open(join(folder, name)) })
+  await manual('docs/data.md').run('import-json', { products: copy, Product: z.any(), open: (name: string) => open(join(folder, name)) })
   t.deepEqual(await copy.rows.values().all(), [...rows, nested])
   await writeFile(join(folder, 'products.json'), json({ sku: 'z', name: 'Lamp', price: null }))
-  const importing = manual('docs/data.md').run('import-json', { products: imported, open: (name: string) => open(join(folder, name)) })
+  const importing = manual('docs/data.md').run('import-json', { products: imported, Product: scope.Product, open: (name: string) => open(join(folder, name)) })
   t.equal(await errorCode(importing), 'LEVEL_INVALID_ROW', 'null does not become 0')
 
   const good = json({ sku: 'y', name: 'Zoë', price: 1 })
-  const importFile = async (file: string | Buffer) => {
+  const warnings: string[] = []
+  const importFile = async (file: string | Buffer, products = imported, Product: unknown = scope.Product) => {
     await writeFile(join(folder, 'products.json'), file)
-    const scope = { products: imported, open: (name: string) => open(join(folder, name)) }
-    return await manual('docs/data.md').run('import-json', scope).catch(({ message }) => message) as string
+    const console = { warn: (text: string) => warnings.push(text) }
+    const names = { products, Product, console, open: (name: string) => open(join(folder, name)) }
+    return await manual('docs/data.md').run('import-json', names).catch(({ message }) => message) as string
   }
   t.match(await importFile(Buffer.from(good, 'latin1')), /not valid for encoding utf-8/)
   t.equal(await imported.get('y'), undefined, 'a file in Windows-1252 stores nothing')
   await importFile(Buffer.from(`\ufeff${good}`, 'utf16le'))
   t.equal((await imported.get('y')).name, 'Zoë')
   for (const bad of ['{', '{}']) t.match(await importFile(`${good}\r\n\r${good}\n${bad}\n${good}`), /^Line 4: /)
+
+  const priced = (price: string) => `{"sku":"n","name":"9007199254740993","price":${price}}`
+  t.match(await importFile(`${good}\n${priced('9007199254740993')}`), /^Line 2: price: 9007199254740993 would be rounded/)
+  await importFile(priced(json(1e20)))
+  t.deepEqual([await imported.get('n'), warnings], [{ sku: 'n', name: '9007199254740993', price: 1e20 }, []])
+  const schema = z.object({ sku: z.string(), note: z.string().optional(), parts: z.array(z.object({ size: z.int().optional() })) })
+  const misspelt = json({ sku: 'm', nte: 'x', parts: [{ size: 1 }, { sise: 2 }] })
+  await importFile(`${misspelt}\n${misspelt}`, table(target.replicator, 'kits', { schema, key: ['sku'] }), schema)
+  t.deepEqual(warnings, ['Dropped field row.nte', 'Dropped field row.parts.sise'])
 })
 
 test('an export says how many values it has changed, and how to avoid that', { timeout }, async (t) => {
