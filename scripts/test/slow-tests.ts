@@ -344,6 +344,7 @@ unit/add-ons/table/indexed-times
 unit/add-ons/table/large-pages
 unit/add-ons/table/large-rows
 unit/add-ons/table/manual
+unit/add-ons/table/normalized-text
 unit/add-ons/table/random-schemas
 unit/add-ons/table/recursive-description
 unit/add-ons/table/schemas

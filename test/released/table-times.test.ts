@@ -1,5 +1,6 @@
-/** Programs of 2.0.0 and of this version share a table with times. */
+/** Programs of earlier releases and of this version share a table with times. */
 import test from 'tape'
+import * as v from 'valibot'
 import { z } from 'zod'
 import { startCluster } from '../support/mixed-cluster.ts'
 import { currentPackage, releasedPackage } from '../support/packages.ts'
@@ -38,4 +39,28 @@ test('both versions write one form of a time, and keep the mark of the search', 
   // A search of the unique index would find this row.
   await raw.put({ id: 3, start: offset })
   t.deepEqual([await errorCode(old.ready()), await errorCode(next.ready())], ['resolved', 'resolved'])
+})
+
+test('a program with plain valibot upgrades from 3.0.0 with an empty jsonSchema', { timeout: 120_000 }, async (t) => {
+  const released = await releasedPackage('3.0.0')
+  const { a, b } = await startCluster(t, [released, currentPackage, currentPackage])
+  const schema = v.object({ id: v.number(), start: v.pipe(v.string(), v.isoTimestamp()) })
+  const plain = { schema, key: ['id'], indexes: { byStart: options.indexes.byStart } }
+  const old: any = released.table(a, 'visits', plain as any)
+  const bridge: any = currentPackage.table(b, 'visits', { ...plain, jsonSchema: {} } as any)
+  const next: any = currentPackage.table(b, 'visits', plain as any)
+  await old.ready()
+  await old.insert({ id: 1, start: offset })
+  await bridge.ready()
+  t.equal(await errorCode(bridge.insert({ id: 2, start: offset })), 'LEVEL_CONDITION_FAILED', 'both store the text as given')
+
+  t.equal(await errorCode(next.ready()), 'LEVEL_INVALID_ROW')
+  await next.updateMany('primary', {}, (row: object) => row)
+  await next.ready()
+  t.deepEqual(await next.getBy('byStart', offset), { id: 1, start: stored })
+  t.deepEqual(await old.check(), { rows: 1, missing: 0, stale: 0, duplicates: [], invalid: [] })
+
+  await old.ready()
+  await old.insert({ id: 2, start: '2027-04-07T09:00:00Z' })
+  t.equal(await errorCode(next.ready()), 'LEVEL_INVALID_ROW', 'after a rollback, the next start searches again')
 })

@@ -155,5 +155,47 @@ export const tableMutants: readonly Mutant[] = [
     find: 'row && await completedFor(declared, index, row)',
     replace: 'row',
     test: 'test/unit/add-ons/table/new-defaults.test.ts'
+  },
+  {
+    name: "table: the schema's spelling hides a row that has the value as given",
+    file: 'lib/add-ons/table/spellings.ts',
+    find: ' || await this.#hasRow(tx, index, given)',
+    replace: '',
+    test: 'test/unit/add-ons/table/normalized-text.test.ts'
+  },
+  {
+    name: 'table: a deletion misses the other spelling in silence',
+    file: 'lib/add-ons/table/spellings.ts',
+    find: '!await this.#hasRow(tx, index, stored)',
+    replace: 'true',
+    test: 'test/unit/add-ons/table/normalized-text.test.ts'
+  },
+  {
+    name: 'table: a fallback of the schema leads a lookup to another row',
+    file: 'lib/add-ons/table/schema/speller.ts',
+    find: 'lettersOf(stored) === lettersOf(text)',
+    replace: 'true',
+    test: 'test/unit/add-ons/table/normalized-text.test.ts'
+  },
+  {
+    name: 'table: a schema without a converter has no rules',
+    file: 'lib/add-ons/table/schema/outline.ts',
+    find: 'if (alternatives.length === 0) continue',
+    replace: 'if (alternatives.length >= 0) continue',
+    test: 'test/unit/add-ons/table/outline.test.ts'
+  },
+  {
+    name: 'table: the data tools take an outline for a description',
+    file: 'lib/add-ons/table/schema/describe.ts',
+    find: 'isOutline && json',
+    replace: 'false && json',
+    test: 'test/unit/add-ons/table/outline.test.ts'
+  },
+  {
+    name: 'table: any text is a bound for times',
+    file: 'lib/add-ons/table/times.ts',
+    find: 'return TEXT_BOUND.test(text)',
+    replace: 'return true',
+    test: 'test/unit/add-ons/table/time-bounds.test.ts'
   }
 ]

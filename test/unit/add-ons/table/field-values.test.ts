@@ -257,3 +257,21 @@ onBoth('a schema that decodes a time into an Instant works with updates and chec
   await rows.update(0, row => { row.n++ })
   t.deepEqual([ids(await rows.find('by')), await rows.check()], [[0, 1, 2], { rows: 3, ...clean }])
 })
+
+onBoth('with arktype, the rules hold within unions, recursions, records and transformed rows', async (t, { owner }) => {
+  const { type } = await importFromNpm<any>(ARKTYPE, [ARKTYPE], "export { type } from 'arktype'")
+  const fields = { id: 'string.lower', at: 'string.date.iso', x: { 'y?': 'string.lower' }, n: 'number = 3' }
+  const schemas = [
+    type(fields).pipe((row: object) => row),
+    type(fields).narrow(() => true),
+    type({ ...fields, x: type({ y: 'string.lower' }).or('null') }).or({ id: 'number' }),
+    type({ ...fields, x: { '[string]': 'string.lower' } }),
+    type.module({ row: { ...fields, 'parent?': 'row' } }).row
+  ]
+  for (const [i, schema] of schemas.entries()) {
+    const rows: any = table(owner, `t${i}`, { schema, key: ['id'], indexes: { by: ['x.y', 'at', 'n'] } } as any)
+    await rows.ready()
+    await rows.insert({ id: 'Ann', at: '2027-04-06T11:00:00+02:00', x: { y: 'Red' } })
+    t.deepEqual([(await rows.get('Ann'))?.id, await rows.count('by', { eq: ['Red', new Date('2027-04-06T09:00Z')] })], ['ann', 1], `schema ${i}`)
+  }
+})

@@ -9,7 +9,7 @@ import { servedCluster } from '../../../support/served.ts'
 import { defer, errorCode, eventually, manual } from '../../../support/toolkit.ts'
 import type { Fetch } from '../live/support.ts'
 import { createSite, secret, url } from '../live/support.ts'
-import { served } from './support.ts'
+import { onBoth, served } from './support.ts'
 
 const timeout = 60_000
 const page = manual('docs/tables.md')
@@ -49,6 +49,19 @@ for (const kind of ['node', 'client']) {
     t.deepEqual(await next.check(), { rows: 4, missing: 0, stale: 0, duplicates: [], invalid: [] })
   })
 }
+
+onBoth('the manual keeps an attachment with its row, and none without its ticket', async (t, { owner, db: level }) => {
+  const { tickets } = await page.run<any>('declare', { db: owner, z, table }, '{ tickets }')
+  // An embedded node has its sublevels in `replicator.db`, as the example says.
+  if (owner !== level) owner.sublevel = level.sublevel.bind(level)
+  const { files, contents, attach, delTicket } = await page.run<any>('attachments', { db: owner, table, tickets }, '{ files, contents, attach, delTicket }')
+  await tickets.insert({ tenant: 'acme', id: 't1', number: 1, title: 'No sound', createdAt: 1 })
+  const fileOf = (id: string) => ({ id, tenant: 'acme', ticket: 't1' })
+  await attach(fileOf('a'), Uint8Array.of(0, 255))
+  t.deepEqual([await files.get('a'), [...await contents.get('a')]], [fileOf('a'), [0, 255]])
+  await Promise.allSettled([attach(fileOf('b'), Uint8Array.of(1)), delTicket(['acme', 't1']), attach(fileOf('c'), Uint8Array.of(2))])
+  t.deepEqual([await tickets.count('primary'), await files.count('primary'), await contents.keys().all()], [0, 0, []])
+})
 
 test('the composite key of the manual lists the newest rows first, and has the stated limits', { timeout }, async (t) => {
   const { reviews, rows: [review] } = await page.run<any>('key', { db: served(t).node, z, table }, '{ reviews, rows }')

@@ -5,11 +5,13 @@ import { z } from 'zod'
 import * as mini from 'zod/mini'
 import * as z3 from 'zod/v3'
 import { table } from '../../../../lib/add-ons/table/index.ts'
+import { sampler } from '../../../support/tier.ts'
 import { errorCode } from '../../../support/toolkit.ts'
 import { caught, ids, onBoth } from './support.ts'
 
 const lower = z.string().toLowerCase()
 const valibotLower = v.pipe(v.string(), v.toLowerCase())
+const isSampled = sampler(2)
 const toLower = (text: string) => text.toLowerCase()
 
 /** The id of the row that each call finds with `value`, which is the key and is in the index `by`. */
@@ -60,6 +62,7 @@ onBoth('each call finds a row by the value that was written, and nothing once it
     [v, v.optional(v.pipe(valibotLower, v.trim(), v.brand('Id'))), ' Ann', 'ann']
   ] as const
   for (const [i, [{ object, array }, id, written, stored]] of (cases as any).entries()) {
+    if (!isSampled()) continue
     const schema = object({ id, more: object({ tags: array(id) }) })
     const indexes = { by: { fields: ['more.tags'], each: 'more.tags', unique: true } }
     const rows: any = table(owner, `t${i}`, { schema, key: ['id'], indexes } as any)
