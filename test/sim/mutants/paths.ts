@@ -54,8 +54,8 @@ export const pathMutants: readonly Mutant[] = [
   {
     name: 'paths: get() of a table on a client ignores defaults',
     file: 'lib/add-ons/table/table.ts',
-    find: 'tx.get<string, Row>(stored, { db })))\n    if (defaults)',
-    replace: 'tx.get<string, Row>(stored, { db })))\n    if (defaults && !this.#storage.handle.isClient)',
+    find: 'tx.get<string, Row>(stored, { db }))\n    if (defaults)',
+    replace: 'tx.get<string, Row>(stored, { db }))\n    if (defaults && !this.#storage.handle.isClient)',
     test: transactions,
     failure: 'on a client'
   },

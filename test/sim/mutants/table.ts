@@ -185,6 +185,13 @@ export const tableMutants: readonly Mutant[] = [
     test: 'test/unit/add-ons/table/outline.test.ts'
   },
   {
+    name: 'table: the outline of valibot has no times',
+    file: 'lib/add-ons/table/schema/structure/valibot.ts',
+    find: "type === 'iso_timestamp'",
+    replace: 'false',
+    test: 'test/unit/add-ons/table/outline.test.ts'
+  },
+  {
     name: 'table: the data tools take an outline for a description',
     file: 'lib/add-ons/table/schema/describe.ts',
     find: 'isOutline && json',

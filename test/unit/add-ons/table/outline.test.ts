@@ -14,7 +14,7 @@ import { typesOfField } from '../../../../lib/add-ons/table/schema/field-types.t
 import { outlineOf } from '../../../../lib/add-ons/table/schema/outline.ts'
 import { storedTable } from '../../../../lib/add-ons/table/stored-table.ts'
 import { errorCode } from '../../../support/toolkit.ts'
-import { caught, onBoth } from './support.ts'
+import { caught, onBoth, timeout } from './support.ts'
 
 const same = <Value>(value: Value): Value => value
 
@@ -31,7 +31,7 @@ function rulesOf (text: (field: string) => string | undefined): unknown {
   })
 }
 
-test("an outline gives the same rules as the library's own converter", (t) => {
+test("an outline gives the same rules as the library's own converter", { timeout }, async (t) => {
   const time = z.iso.datetime()
   const time3 = z3.string().datetime()
   const stamp = v.pipe(v.string(), v.isoTimestamp())
@@ -69,7 +69,6 @@ test("an outline gives the same rules as the library's own converter", (t) => {
   }
   const json: z3.ZodTypeAny = z3.lazy(() => z3.union([z3.string(), z3.array(json), z3.record(json)]))
   t.deepEqual(outlined(z3.object({ x: json })), described(z.object({ x: z.any() })), 'a recursion ends')
-  t.end()
 })
 
 const classic = z.object({ id: z.int(), start: z.iso.datetime({ offset: true }), priority: z.int().default(3) })
