@@ -167,6 +167,7 @@ released/queues lib/add-ons/queue
 released/refusals lib/add-ons/client lib/add-ons/serve lib/add-ons/exchange lib/add-ons/live
 released/restores lib/add-ons/archive
 released/secret-files lib/files lib/tools/command/serve
+released/table-defaults lib/add-ons/table
 released/table-programs lib/add-ons/table
 released/table-times lib/add-ons/table
 released/tables lib/add-ons/table
@@ -338,6 +339,7 @@ unit/add-ons/serve/serve
 unit/add-ons/table/call-order lib/replicator/transactions
 unit/add-ons/table/client-count lib/add-ons/client lib/add-ons/serve
 unit/add-ons/table/csv-imports examples/import-csv.js
+unit/add-ons/table/deployments
 unit/add-ons/table/erasure
 unit/add-ons/table/field-values
 unit/add-ons/table/indexed-times

@@ -2,9 +2,10 @@
 import test from 'tape'
 import { table } from '../../lib/add-ons/table/index.ts'
 import { LONG_TTL_MS, unpack } from '../support/released-fixtures.ts'
+import { scenesOf } from '../support/released-scenes.ts'
 import type { TablesFacts } from '../support/released-tables.ts'
-import { assertCustomersHold, assertIndexed, byTitle, customersOf, ticketOf, TICKETS, ticketsOf } from '../support/released-tables.ts'
-import { releasesSince } from '../support/releases.ts'
+import { assertCustomersHold, assertDefaultsHold, assertIndexed, byTitle, customersOf, ticketOf, TICKETS, ticketsOf } from '../support/released-tables.ts'
+import { releases, releasesSince } from '../support/releases.ts'
 import type { SceneNode } from '../support/scene.ts'
 import { errorCode } from '../support/toolkit.ts'
 
@@ -41,5 +42,12 @@ for (const release of releasesSince('3.0.0')) {
     const [a] = await scene.startAll() as [SceneNode]
     const { rows } = await ticketsOf({ table }, a).find('byNumber', { after: facts.cursor, limit: TICKETS })
     t.deepEqual(rows, Array.from({ length: TICKETS - 10 }, (_, i) => ticketOf(10 + i)))
+  })
+}
+
+for (const release of releases.filter(release => scenesOf(release).includes('defaults'))) {
+  test(`a table of ${release.name}: an index of format 3 and a mark hold`, { timeout: 120_000 }, async (t) => {
+    const [a] = await unpack(t, release, 'defaults').scene.startAll() as [SceneNode]
+    await assertDefaultsHold(t, { table }, a)
   })
 }

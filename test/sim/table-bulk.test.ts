@@ -12,7 +12,7 @@ const ROWS = 240
 const declared = { key: ['id'], indexes: { byRank: ['shop', 'rank'], byTag: { fields: ['tags'], each: 'tags' } } }
 
 /** Returns what is wrong, and whether the bulk calls have met the other writers. */
-async function runSeed (seed: number) {
+async function runSeed (seed: number, method: 'delMany' | 'updateMany') {
   const random = new Random(seed)
   const { cluster, a, connect, until } = await simulatedClients({ seed, disk: seededStore(seed) })
   const sleep = (ms: number) => new Promise<void>(resolve => { cluster.world.schedule(ms, 'sleep', resolve) })
@@ -53,25 +53,49 @@ async function runSeed (seed: number) {
   const victim = isOnClient && random.chance(0.5) ? random.pick(cluster.machines) : undefined
   const onProgress = () => { if (++pieces === 2) victim?.kill() }
   const query = { ...bounds, reverse, onProgress, ...filter && { filter }, ...limit < Infinity && { limit } }
-  const deleted = await until(own.delMany(index, query))
+  // The update moves its row ahead of the call, which must not take it again.
+  const visit = (row: any) => ({ ...row, visits: (row.visits ?? 0) + 1, rank: reverse ? -1e6 : 1e6, tags: [-1e6, 1e6] })
+  const count = await until(method === 'delMany' ? own.delMany(index, query) : own.updateMany(index, query, visit))
   isOver = true
   await until(Promise.all(writers))
 
-  const left = new Set((await until(own.find('primary', { limit: ROWS }))).rows.map(({ id }) => id))
+  const stored = (await until(own.find('primary', { limit: ROWS }))).rows
+  const left = new Set(stored.filter(({ visits }) => visits !== 1).map(({ id }) => id))
   const matching = rows.filter(row => row.isClosed && isInRange(row))
   const gone = rows.filter(({ id }) => !left.has(id))
   const wanted = Math.min(limit, matching.length)
-  const isRight = put === ROWS && deleted === wanted && gone.length === wanted && gone.every(row => matching.includes(row))
-  const problem = `seed ${seed}: delMany('${index}') gave ${deleted}, and ${gone.length} rows are gone, of ${wanted}`
-  return { problem: isRight ? undefined : problem, hasMet: updates > before }
+  const isRight = put === ROWS && count === wanted && gone.length === wanted && gone.every(row => matching.includes(row))
+  const problem = `seed ${seed}: ${method}('${index}') gave ${count}, and ${gone.length} rows are handled, of ${wanted}`
+  const hasLostViews = method === 'updateMany' && stored.reduce((sum, { views }) => sum + views, 0) < updates
+  return { problem: isRight && !hasLostViews ? undefined : problem, hasMet: updates > before }
 }
 
 tape('bulk calls do all their work, whatever is written beside them', { timeout: 600_000 }, async (t) => {
   const seeds = searchSeeds(40, 2)
   const results = []
-  for (const seed of seeds) results.push(await runSeed(seed))
-  t.deepEqual(results.flatMap(({ problem }) => problem ?? []), [], 'each matching row is deleted, and no other')
+  for (const seed of seeds) results.push(await runSeed(seed, 'delMany'), await runSeed(seed, 'updateMany'))
+  t.deepEqual(results.flatMap(({ problem }) => problem ?? []), [], 'each matching row is deleted or updated once, and no other')
   if (hasDefaultSeeds) t.ok(results.some(({ hasMet }) => hasMet), 'updates commit during the calls')
+})
+
+tape('a backfill can be repeated after its node is killed', { timeout: 600_000 }, async (t) => {
+  const { cluster, a, connect, until } = await simulatedClients()
+  const open = (owner: any) => table(owner, 'tickets', declared as any) as Table
+  const [own, other] = [open(a.replicator), open(connect('server').db)]
+  await until(own.putMany(Array.from({ length: ROWS }, (_, id) => ({ id, shop: 'x', rank: id }))))
+  let calls = 0
+  const killed = Promise.withResolvers<void>()
+  const fill = (row: any) => {
+    if (++calls === 100) cluster.world.schedule(0, 'kill', () => { killed.resolve(a.kill()) })
+    return row.tags === undefined ? { ...row, rank: row.rank + ROWS, tags: ['new'] } : row
+  }
+  void Promise.allSettled([own.updateMany('byRank', {}, fill)])
+  await until(killed.promise)
+  const rest = await until(other.updateMany('byRank', {}, fill))
+  t.ok(rest > 0 && rest < ROWS, `the repetition has updated ${rest} rows`)
+  const { rows } = await until(other.find('byTag', { limit: ROWS }))
+  t.deepEqual(rows.map(({ id, rank }) => rank - id), Array(ROWS).fill(ROWS))
+  t.deepEqual(await until(other.check({ repair: false })), { rows: ROWS, missing: 0, stale: 0, duplicates: [], invalid: [] })
 })
 
 tape('without other writes, the filter of delMany() sees each row once', { timeout: 600_000 }, async (t) => {

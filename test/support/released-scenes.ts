@@ -19,7 +19,7 @@ import { archives, dumpedEntries, feedRanges, LONG_TTL_MS, readFeed, targetOf, u
 import { storeProgram, storeStoppedProgram } from './released-program.ts'
 import { storeCrashes, storeLanes } from './released-queues.ts'
 import type { TablesFacts } from './released-tables.ts'
-import { byTitle, customersOf, storeCustomers, ticketOf, TICKETS, ticketsOf } from './released-tables.ts'
+import { byTitle, customersOf, storeCustomers, storeDefaults, ticketOf, TICKETS, ticketsOf } from './released-tables.ts'
 import type { DownloadingFacts, UploadingFacts } from './released-transfers.ts'
 import { countRecords, limitedFolder, LimitedLink, PIECES, startSite, whenStored, writeLarge } from './released-transfers.ts'
 import type { Release } from './releases.ts'
@@ -430,6 +430,13 @@ export const scenes: Record<SceneName, (scene: Scene, root: string) => Promise<v
     scene.die(a)
   },
 
+  /** Dies with a table of format 3, and a mark of a row without its default. */
+  async defaults (scene, root) {
+    const [a] = await scene.startAll() as [SceneNode]
+    await storeDefaults(await importEntry<Package>(root, 'quorum-level/table'), a)
+    scene.die(a)
+  },
+
   /** A table with a cursor key, and a cursor that it has sealed after ten excluded rows. */
   async sealing (scene, root) {
     const [a] = await scene.startAll() as [SceneNode]
@@ -450,8 +457,12 @@ export function scenesOf (release: Release): SceneName[] {
     ['autopilot', 'counting', 'uploading', 'downloading']
   ]
   const since: Record<string, SceneName[]> = {
-    '0.6.0': ['tables', 'queues'], '0.7.0': ['indexes', 'lanes'], '1.2.0': ['program'], '2.0.0': ['stopped', 'dumping'],
-    '3.0.0': ['sealing']
+    '0.6.0': ['tables', 'queues'],
+    '0.7.0': ['indexes', 'lanes'],
+    '1.2.0': ['program'],
+    '2.0.0': ['stopped', 'dumping'],
+    '3.0.0': ['sealing'],
+    '3.1.0': ['defaults']
   }
   const addOns = Object.entries(since).flatMap(([first, names]) => compareVersions(release.name, first) >= 0 ? names : [])
   return [...byLevel.slice(0, release.level).flat(), ...addOns]

@@ -1,5 +1,6 @@
 /** The tables that the scenes of a release store, and that the tests of mixed versions share. */
 import type { Test } from 'tape'
+import type { Table } from '../../lib/add-ons/table/index.ts'
 import type { Package } from './packages.ts'
 import { errorCode } from './toolkit.ts'
 
@@ -67,4 +68,31 @@ export async function assertCustomersHold (t: Test, customers: ReturnType<typeof
   await customers.update(1, row => ({ ...row, addresses: [], deletedAt: 6 }))
   t.deepEqual([await idsOf('active'), await idsOf('byCity')], [[3], [2]], 'an update deletes the stored entries')
   t.deepEqual(await customers.check({ repair: false }), { rows: 3, missing: 0, stale: 0, duplicates: [], invalid: [] }, 'check()')
+}
+
+/** A table of format 3. */
+function issuesOf ({ table }: Pick<Package, 'table'>, db: Parameters<Package['table']>[0]): Table {
+  return table(db, 'issues', { key: ['id'], indexes: { byPriority: { fields: ['priority'], missing: { priority: 3 } } } }) as Table
+}
+
+/** A table whose index reads a field with a default. */
+function notesOf ({ table }: Pick<Package, 'table'>, db: Parameters<Package['table']>[0]): Table {
+  const schema = { '~standard': { validate: (row: unknown) => ({ value: { rank: 3, ...row as object } }) } }
+  return table(db, 'notes', { schema, key: ['id'], indexes: { byRank: ['rank'] } } as any) as Table
+}
+
+/** Stores the issues, and a note that lacks its default and so leaves a mark. */
+export async function storeDefaults (writer: Pick<Package, 'table'>, db: Parameters<Package['table']>[0]): Promise<void> {
+  await issuesOf(writer, db).putMany([{ id: 1 }, { id: 2, priority: 1 }, { id: 3, priority: 3 }])
+  await notesOf(writer, db).ready()
+  await writer.table(db, 'notes', { key: ['id'] }).put({ id: 1 })
+}
+
+/** Queries and changes what `storeDefaults()` has left. */
+export async function assertDefaultsHold (t: Test, reader: Pick<Package, 'table'>, db: Parameters<Package['table']>[0]): Promise<void> {
+  const issues = issuesOf(reader, db)
+  t.deepEqual((await issues.find('byPriority', { eq: [3] })).rows, [{ id: 1 }, { id: 3, priority: 3 }], 'a missing value')
+  await issues.update(1, row => ({ ...row, priority: 2 }))
+  t.deepEqual(await issues.check({ repair: false }), { rows: 3, missing: 0, stale: 0, duplicates: [], invalid: [] }, 'check()')
+  t.equal(await errorCode(notesOf(reader, db).ready()), 'LEVEL_INVALID_ROW', 'a mark')
 }

@@ -62,7 +62,8 @@ export const casts = {
   program: { a: patience },
   stopped: { a: patience },
   dumping: { a: patience },
-  sealing: { a: patience }
+  sealing: { a: patience },
+  defaults: { a: patience }
 } satisfies Record<string, Cast>
 
 export type SceneName = keyof typeof casts

@@ -118,7 +118,7 @@ export interface IndexReport extends IndexStatus {
   readonly lastStepAt?: number | undefined
   /** Why its build has stopped. It stays until a later `ready()` gets past these rows. */
   readonly failure?: {
-    readonly cause: 'duplicates' | 'size'
+    readonly cause: 'duplicates' | 'size' | 'default'
     readonly keys: ReadonlyArray<FoundRow['key']>
     /** Human-readable, such as `the rows 200 and 250 have duplicate values`. */
     readonly message: string

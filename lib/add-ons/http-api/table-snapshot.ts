@@ -60,7 +60,7 @@ export class TableSnapshot {
 
   async indexes (table: StoredTable): Promise<IndexReport[]> {
     const all: IndexReport[] = []
-    for (const { id, each, ...index } of table.indexes) {
+    for (const { id, each, required, ...index } of table.indexes) {
       const progress = metaPrefixOf(table.prefix) + progressAt(id)[1]
       all.push({ ...index, each, rows: undefined, ...!index.ready && buildReport(table, await this.get(progress)) })
     }

@@ -237,7 +237,7 @@ const descriptions = new WeakMap<object, Descriptions>()
 const outlines = new WeakMap<object, Map<string, Descriptions>>()
 
 /** The descriptions of the rows, or else the outlines of these fields. */
-function descriptionsOf (declared: Declaration, fields: readonly string[]): Descriptions {
+export function descriptionsOf (declared: Declaration, fields: readonly string[]): Descriptions {
   const { schema, jsonSchema } = declared
   const source = jsonSchema ?? schema
   if (source === undefined || fields.length === 0) return {}

@@ -3,6 +3,7 @@ import { codes } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
 import { nameOf } from '../../database/conditions.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
+import { DefaultMarks } from './default-marks.ts'
 import { liveEntries } from './entries.ts'
 import type { EntryPlan, Owners, PlanRequest } from './entry-plan.ts'
 import { planEntries } from './entry-plan.ts'
@@ -50,6 +51,7 @@ export async function restoreRows (
   const indexes = storage.definitionsOf(head)?.indexes
   if (indexes === undefined) throw new TableError(codes.notSupported, `There is no table ${storage.name}`)
   const owners = await readOwners(storage, tx, indexes, rows)
+  const marks = new DefaultMarks(storage)
   const step: RestoreStep = { done: 0, written: 0, size: 0, refusals: [] }
   for (const [i, old] of rows.entries()) {
     if (step.size > STEP_SIZE) break
@@ -70,7 +72,8 @@ export async function restoreRows (
     for (const [entry, owner] of plan.owners) owners.set(entry, owner)
     await Promise.all([
       tx.put(key, text, { db: storage.level('rows'), valueEncoding: 'utf8', ...ttlMs !== undefined && { ttlMs } }),
-      storage.batch(tx, 'meta', plan.entries, ttlMs)
+      storage.batch(tx, 'meta', plan.entries, ttlMs),
+      ...marks.write(tx, indexes, [{ row: parseRow(text) }])
     ])
   }
   return step

@@ -52,9 +52,27 @@ async function readLists (scene: Scene): Promise<void> {
   }
 }
 
+/** A share of the rows to update: of 200,000 tiny ones, or of more large ones than the heap holds. */
+function limitOf ({ name, count }: Shape, share: number): number {
+  return Math.ceil(share * Math.min(count, name === 'tiny' ? 200_000 : 700))
+}
+
+/** The first rows of the index have version 2. */
+function updatedBy (shape: Shape, share: number): Model {
+  return i => i % KINDS * shape.count / KINDS + Math.floor(i / KINDS) < limitOf(shape, share) ? 2 : 1
+}
+
+/** Rows can move within this range, so the call holds their keys. */
+async function update (scene: Scene, share: number): Promise<number> {
+  const { shape } = scene
+  const rows = await open(scene, true)
+  return await rows.updateMany('byKind', { limit: limitOf(shape, share) }, row => { row.text = valueOf(shape, numberOf(row.id), 2) })
+}
+
 export const tables: Feature = {
   steps (shape) {
-    const kept: Model = i => i % KINDS === 0 ? null : 1
+    const updated = updatedBy(shape, 1)
+    const kept: Model = i => i % KINDS === 0 ? null : updated(i)
     return [{
       name: 'putMany',
       run: async scene => await (await open(scene)).putMany(rowsOf(shape)),
@@ -75,6 +93,14 @@ export const tables: Feature = {
         await readLists(scene)
         await hasRows(all, true)(scene)
       }
+    }, {
+      name: 'a part of updateMany',
+      run: scene => update(scene, 0.1),
+      compare: hasRows(updatedBy(shape, 0.1), true)
+    }, {
+      name: 'updateMany again, after the kill',
+      async run (scene) { assert.equal(await update(scene, 1), limitOf(shape, 1) - limitOf(shape, 0.1)) },
+      compare: hasRows(updated, true)
     }, {
       name: 'delMany and a check',
       async run (scene) {

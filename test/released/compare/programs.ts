@@ -221,6 +221,7 @@ class Generator {
         const [fill, remove] = [`${rows}.putMany(${many()})`, busy(`${rows}.delMany(${query})`)]
         return write(`{ stored: await ${fill}, deleted: await ${remove}, left: await ${rows}.count(${query}) }`)
       }, '0.7.0'],
+      [1, () => write(`${rows}.updateMany(${this.#query()}, ${this.#change()})`), '3.1.0'],
       [0.5, () => this.#allRows()]
     ])
   }

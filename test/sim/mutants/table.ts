@@ -28,8 +28,8 @@ export const tableMutants: readonly Mutant[] = [
   {
     name: 'tables: a shortcut ignores the condition of an index',
     file: 'lib/add-ons/table/row-entries.ts',
-    find: 'each !== undefined || where !== undefined',
-    replace: 'each !== undefined',
+    find: 'index.each !== undefined || index.where !== undefined',
+    replace: 'index.each !== undefined',
     test: shortcuts
   },
   {
@@ -137,9 +137,9 @@ export const tableMutants: readonly Mutant[] = [
   },
   {
     name: 'table: a default that is newer than its index goes unnoticed',
-    file: 'lib/add-ons/table/missing-defaults.ts',
-    find: 'if (affected.length === 0) return',
-    replace: 'if (affected.length >= 0) return',
+    file: 'lib/add-ons/table/new-defaults.ts',
+    find: 'stricter.includes(each) || ',
+    replace: '',
     test: 'test/unit/add-ons/table/new-defaults.test.ts'
   },
   {
@@ -204,5 +204,75 @@ export const tableMutants: readonly Mutant[] = [
     find: 'return TEXT_BOUND.test(text)',
     replace: 'return true',
     test: 'test/unit/add-ons/table/time-bounds.test.ts'
+  },
+  {
+    name: 'table: updateMany() takes a row again that it has moved ahead',
+    file: 'lib/add-ons/table/bulk.ts',
+    find: 'if (rowsRemain) for (const { key } of writes) skipped.add(key)',
+    replace: '',
+    test: 'test/sim/table-bulk.test.ts'
+  },
+  {
+    name: 'table: updateMany() takes the rows of its first piece again',
+    file: 'lib/add-ons/table/bulk.ts',
+    find: '...rowsRemain ? writes',
+    replace: '...false ? writes',
+    test: 'test/unit/add-ons/table/update-many.test.ts'
+  },
+  {
+    name: 'table: updateMany() hides its refused rows',
+    file: 'lib/add-ons/table/bulk.ts',
+    find: '      update.assertNoneRefused()\n',
+    replace: '',
+    test: 'test/unit/add-ons/table/update-many.test.ts'
+  },
+  {
+    name: 'table: updateMany() drops a TTL',
+    file: 'lib/add-ons/table/writer.ts',
+    find: 'state, { key, row }, ttl, false)',
+    replace: 'state, { key, row }, null, false)',
+    test: 'test/unit/add-ons/table/update-many.test.ts'
+  },
+  {
+    name: 'table: a backfill refreshes the stamps',
+    file: 'lib/add-ons/table/kept-stamps.ts',
+    find: '? this.#keep : this.#stamps',
+    replace: '? this.#keep : []',
+    test: 'test/unit/add-ons/table/update-many.test.ts'
+  },
+  {
+    name: 'table: an index ignores missing in where',
+    file: 'lib/add-ons/table/row-entries.ts',
+    find: '(valueOf(index, row, field) ?? null)',
+    replace: '(fieldOf(row, field) ?? null)',
+    test: 'test/unit/add-ons/table/missing-values.test.ts'
+  },
+  {
+    name: 'table: an invalid row hides that a default differs from missing',
+    file: 'lib/add-ons/table/default-probe.ts',
+    find: 'if (hasValidRow || completedRows.length > 0) break',
+    replace: 'break',
+    test: 'test/unit/add-ons/table/missing-values.test.ts'
+  },
+  {
+    name: 'table: an old program leaves no mark for an index that it does not declare',
+    file: 'lib/add-ons/table/default-marks.ts',
+    find: 'isUndeclared(exposed.index) || ',
+    replace: '',
+    test: 'test/unit/add-ons/table/default-marks.test.ts'
+  },
+  {
+    name: 'table: an old program leaves no mark for its own index',
+    file: 'lib/add-ons/table/default-marks.ts',
+    find: ' || isStricterElsewhere(exposed)',
+    replace: '',
+    test: 'test/unit/add-ons/table/deployments.test.ts'
+  },
+  {
+    name: 'table: a search clears a mark that has changed meanwhile',
+    file: 'lib/add-ons/table/new-defaults.ts',
+    find: 'token === tokens[i]',
+    replace: 'true',
+    test: 'test/unit/add-ons/table/default-marks.test.ts'
   }
 ]

@@ -82,8 +82,13 @@ function indexRows ({ name, sublevel = [], key, indexes = [], unreadable }: Tabl
 }
 
 function describeIndex (index: IndexReport): Row {
-  const { name, fields, unique, each, lower, where } = index
-  const options = [unique && 'unique', each && `each ${each}`, where && `where ${JSON.stringify(where)}`]
+  const { name, fields, unique, each, lower, where, missing } = index
+  const options = [
+    unique && 'unique',
+    each && `each ${each}`,
+    where && `where ${JSON.stringify(where)}`,
+    missing && `missing ${JSON.stringify(missing)}`
+  ]
   return {
     index: name,
     fields: fields.map(field => lower?.includes(field) === true ? `lower(${field})` : field).join(', '),

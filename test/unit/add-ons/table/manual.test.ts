@@ -46,6 +46,7 @@ for (const kind of ['node', 'client']) {
     const customers = await reference.run<any>('exact', scope, 'customers')
     t.deepEqual(await customers.get('c1'), { id: 'c1', address: { street: 'New Lane 2' }, points: 20 })
     t.deepEqual(await changes.run('adopt', scope, 'keys'), ['user:17'])
+    await changes.run('backfill', { tickets: next })
     t.deepEqual(await next.check(), { rows: 4, missing: 0, stale: 0, duplicates: [], invalid: [] })
   })
 }
@@ -80,8 +81,9 @@ test('the manual gives a table with rows a schema', { timeout }, async (t) => {
   const tickets = await page.run<any>('declare', { db, z, table }, 'tickets')
   t.deepEqual((await tickets.check()).invalid, ['acme/a', 'acme/b'])
   const printed: string[] = []
-  await changes.run('rewrite', { tickets, console: { log: (...words: string[]) => printed.push(words.join(' ')) } })
-  t.match(printed.join('\n'), /^acme b .*number: .*$/)
+  const console = { log: (...words: string[]) => printed.push(words.join(' ')) }
+  t.equal(await errorCode(changes.run('backfill', { tickets, console })), 'LEVEL_INVALID_ROW')
+  t.match(printed.join('\n'), /^acme\/b .*number: .*$/)
   t.deepEqual((await tickets.check()).invalid, ['acme/b'])
 })
 

@@ -61,7 +61,7 @@ onBoth('ready() rejects a default that is newer than its index, until the rewrit
     await rows.update(1, (row: object) => row)
     await rows.ready()
     t.equal(await rows.count('by'), 1)
-    await open(undefined).put({ id: 2, slot: 'Tue', lines: [{}] })
+    await rows.rows.put(rows.keyOf(2), { id: 2, slot: 'Tue', lines: [{}] })
     t.equal(await errorCode(rows.ready()), 'resolved', 'it searches only once')
   }
 })

@@ -125,6 +125,15 @@ onBoth('later calls of a transaction wait for updateMany()', async (t, { owner, 
   t.deepEqual([count, seen.rank, (await all(tab)).map(({ rank }) => rank)], [2, 10, [11, 10, 1]])
 })
 
+onBoth('a backfill converts the times of an index', async (t, { users }) => {
+  const indexes = { byStart: ['start'] }
+  await users({ indexes }).put({ id: 1, start: '2027-04-06T11:00:00+02:00' })
+  const tab = users({ indexes, schema: z.object({ id: z.int(), start: z.iso.datetime({ offset: true }) }) })
+  t.equal(await tab.updateMany('primary', {}, row => row), 1)
+  await tab.ready()
+  t.deepEqual((await tab.find('byStart', { eq: [new Date('2027-04-06T09:00Z')] })).rows, [{ id: 1, start: '2027-04-06T09:00:00.000Z' }])
+})
+
 onBoth('updateMany() refuses bad arguments, and converts no key', async (t, { users }) => {
   await users({ key: ['at'] }).put({ at: '2027-04-06T11:00:00+02:00' })
   const tab = users({ key: ['at'], schema: z.object({ at: z.iso.datetime({ offset: true }) }) })

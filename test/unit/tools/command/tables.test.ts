@@ -1,6 +1,7 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'tape'
+import { z } from 'zod'
 import { monitor } from '../../../../lib/add-ons/monitor/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { deskOf, serve, startNode, valuesOf } from '../../../support/admin.ts'
@@ -42,6 +43,22 @@ test('tables tells a failed build from an unfinished one', { timeout }, async (t
   await next.ready()
   t.equal(await state(), 'ready')
   t.deepEqual(await next.check({ repair: false }), { rows: 59, missing: 0, stale: 0, duplicates: [], invalid: [] })
+})
+
+test('tables shows a build that has failed for a default, and the option missing', { timeout }, async (t) => {
+  const { replicator, node } = await startNode(t)
+  const { run } = await deskOf(t)
+  const schema = z.object({ id: z.int(), rank: z.number().default(3) })
+  await table(replicator, 'users', { key: ['id'] }).putMany([{ id: 1, rank: 1 }, { id: 2 }])
+  const indexes = { covered: { fields: ['rank'], missing: { rank: 3 } }, plain: ['rank'] } as const
+  const next = table(replicator, 'users', { schema, key: ['id'], indexes })
+  t.equal(await errorCode(next.ready()), 'LEVEL_INVALID_ROW')
+  const { stdout } = await run(`tables ${node}`)
+  t.match(stdout, /covered +rank +missing \{"rank":3\} +ready/)
+  t.match(stdout, /plain +rank +failed: the row 2 is stored without a default/)
+  await next.updateMany('primary', {}, row => row)
+  await next.ready()
+  t.match((await run(`tables ${node}`)).stdout, /plain +rank +ready/)
 })
 
 test('put is refused, and other raw writes warn, with a token whose own sublevel is the table', { timeout }, async (t) => {

@@ -1,0 +1,109 @@
+/** Finds rows that lack a default, although a build has passed them: the default is newer, or their writer older. */
+import { parseProgress } from './build.ts'
+import type { IndexedField } from './default-marks.ts'
+import { countRequired, exposedFields, markAt, recordedCount } from './default-marks.ts'
+import { probeDefaults } from './default-probe.ts'
+import type { Index } from './keys.ts'
+import { lackingKeys, lackingRowError } from './missing-defaults.ts'
+import { rowPages } from './row-pages.ts'
+import { readStoredDescription } from './schema/describe.ts'
+import type { Description } from './schema/description.ts'
+import { readDescription, schemasAt } from './schema/description.ts'
+import type { TableStorage } from './storage.ts'
+import { progressAt, unlessReadOnly } from './storage.ts'
+import type { Schema } from './types.ts'
+
+const PAGE_ROWS = 1000
+
+interface Mark extends IndexedField {
+  /** The mark's value before the search. */
+  readonly token: string | undefined
+}
+
+/** The search of one call of `ready()`, for a program with a schema. */
+export class NewDefaults {
+  readonly #storage: TableStorage
+  readonly #schema: Schema
+  readonly #description: Description | undefined
+  readonly #signal: AbortSignal | undefined
+
+  constructor (storage: TableStorage, schema: Schema, description: string | undefined, signal?: AbortSignal) {
+    this.#storage = storage
+    this.#schema = schema
+    this.#description = readDescription(description)
+    this.#signal = signal
+  }
+
+  /**
+   * Searches the rows if an index may miss some for lack of a default: if its field is newly required, or has a mark.
+   * The description is stored and the marks are cleared only afterwards, so each start is refused until the backfill.
+   */
+  async assertNoneLacking (indexes: readonly Index[]): Promise<void> {
+    const storage = this.#storage
+    const exposed = exposedFields(indexes)
+    if (exposed.length === 0) return
+    const [stored, tokens] =
+      await Promise.all([readStoredDescription(storage), storage.read(undefined, exposed.map(markAt))])
+    const before = readDescription(stored)
+    const stricter = exposed.filter(({ field }) => countRequired(this.#description, field) > countRequired(before, field))
+    await this.#record(stricter)
+    const marks: Mark[] = []
+    for (const [i, each] of exposed.entries()) {
+      const token = tokens[i]
+      const isSuspect = stricter.includes(each) || (token !== undefined && await this.#mayHaveDefault(each))
+      if (isSuspect && await this.#hasScannedRows(each.index)) marks.push({ ...each, token })
+    }
+    if (marks.length === 0) return
+    const affected = new Set(marks.map(({ index }) => index))
+    for await (const rows of rowPages(storage, PAGE_ROWS, this.#signal)) {
+      for (const index of affected) {
+        const [key] = await lackingKeys(storage.declared, index, rows)
+        if (key !== undefined) throw lackingRowError(storage, index, key)
+      }
+    }
+    await this.#clear(marks.filter(({ token }) => token !== undefined))
+  }
+
+  /** Records newly required fields in the definitions, so that older programs leave marks even for their own indexes. */
+  async #record (stricter: readonly IndexedField[]): Promise<void> {
+    const storage = this.#storage
+    const recorded = (index: Index): Index => {
+      const counts = stricter
+        .filter(each => each.index.id === index.id)
+        .map(({ field }) => [field, countRequired(this.#description, field)] as const)
+        .filter(([field, count]) => count > recordedCount({ index, field }))
+      return counts.length === 0 ? index : { ...index, required: { ...index.required, ...Object.fromEntries(counts) } }
+    }
+    if (stricter.every(({ index }) => recorded(index) === index)) return
+    await unlessReadOnly(storage.transaction(async tx => {
+      const definitions = await storage.readDefinitions(tx)
+      if (definitions === undefined) return
+      await storage.putDefinitions(tx, { ...definitions, indexes: definitions.indexes.map(recorded) })
+    }, { signal: this.#signal }))
+  }
+
+  /** A sample can miss a default within an array or an alternative, which the description then shows as required. */
+  async #mayHaveDefault (exposed: IndexedField): Promise<boolean> {
+    const description = this.#description ?? {}
+    const path = exposed.field.split('.')
+    const isRequired = ({ required }: Description): boolean => required?.includes(path.at(-1) as string) === true
+    if (schemasAt(description, path.slice(0, -1)).some(each => each !== description && isRequired(each))) return true
+    const completed = await probeDefaults(this.#storage, this.#schema, exposed.index, exposed.field, this.#signal)
+    return completed.length > 0
+  }
+
+  /** A build that has not begun will test each row itself. */
+  async #hasScannedRows ({ id, ready }: Index): Promise<boolean> {
+    return ready || parseProgress((await this.#storage.read(undefined, [progressAt(id)]))[0]).after !== undefined
+  }
+
+  /** A mark that has changed stays, because the search may have passed its row. */
+  async #clear (marks: readonly Mark[]): Promise<void> {
+    const storage = this.#storage
+    if (marks.length === 0) return
+    await unlessReadOnly(storage.transaction(async tx => {
+      const tokens = await storage.read(tx, marks.map(markAt))
+      await Promise.all(marks.filter(({ token }, i) => token === tokens[i]).map(mark => storage.del(tx, markAt(mark))))
+    }, { signal: this.#signal }))
+  }
+}

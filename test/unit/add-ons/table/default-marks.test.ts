@@ -1,0 +1,104 @@
+/** Rows that an old program stores without a default, after the index was built. */
+import test from 'tape'
+import { z } from 'zod'
+import type { Table } from '../../../../lib/add-ons/table/index.ts'
+import { table } from '../../../../lib/add-ons/table/index.ts'
+import { secrets } from '../../../support/served.ts'
+import { errorCode } from '../../../support/toolkit.ts'
+import { caught, fill, ids, onBoth, served, timeout } from './support.ts'
+
+const Issue = z.object({ id: z.int() })
+const priority = z.number().default(3)
+const indexes = { by: ['priority'] }
+const backfill = (tab: Table): Promise<number> => tab.updateMany('primary', {}, row => row)
+const marksIn = (db: any, name = 'users'): Promise<string[]> => db.sublevel(`${name}.table`).keys({ gt: 'lacks/', lt: 'lacks0' }).all()
+
+onBoth('the next ready() finds a row that an old program has written during a redeployment', async (t, { owner, db }) => {
+  const Line = z.object({ unit: z.string().default('kg') })
+  const undescribed = { '~standard': { validate: (row: object) => ({ value: { priority: 3, ...row } }) } }
+  const cases: Array<[old: object, schema: object, index: object]> = [
+    [{ schema: Issue }, Issue.extend({ priority }), ['priority']],
+    [{ schema: Issue.extend({ priority: z.number().optional() }), indexes }, Issue.extend({ priority }), ['priority']],
+    [{ indexes }, Issue.extend({ priority }), ['priority']],
+    [{}, Issue.extend({ priority }), { fields: ['id'], where: { priority: 3 } }],
+    [{}, Issue.extend({ priority: z.number().optional().transform(value => value ?? 3) }), ['priority']],
+    [{}, undescribed, ['priority']],
+    [{}, Issue.extend({ home: z.object({ city: z.string().optional() }).default({ city: 'Oslo' }) }), ['home.city']],
+    [{}, Issue.extend({ lines: z.array(Line) }), { fields: ['lines.unit'], each: 'lines' }]
+  ]
+  for (const [i, [options, schema, by]] of cases.entries()) {
+    const old = table(owner, `t${i}`, { key: ['id'], ...options }) as Table
+    const next = table(owner, `t${i}`, { key: ['id'], schema, indexes: { by } } as any) as Table
+    await old.ready()
+    await next.putMany(Array.from({ length: 20 }, (_, id) => ({ id, lines: [] })))
+    for (const program of [next, old, next]) await program.ready()
+    const row = { id: 99, lines: [{}] }
+    await (i % 2 === 0 ? old.insert(row) : old.putMany([row]))
+    for (const start of ['first', 'second']) {
+      const { code, key } = await caught(next.ready())
+      t.deepEqual([code, key], ['LEVEL_INVALID_ROW', next.keyOf(99)], `${i}: the ${start} start`)
+    }
+    await backfill(next)
+    await next.ready()
+    t.deepEqual([ids(await next.find('by')).includes(99), await marksIn(db, `t${i}`)], [true, []])
+  }
+})
+
+onBoth('a mark that is left during the search stays', async (t, { users }) => {
+  const old = users()
+  let during: (() => Promise<unknown>) | undefined
+  const schema = Issue.extend({ priority, status: z.string().optional() }).refine(async ({ id }) => {
+    if (id === 30) await during?.()
+    return true
+  })
+  const next = users({ schema, indexes: { by: { fields: ['priority'], where: { status: 'open' } } } })
+  await next.ready()
+  await fill(old, 30, () => ({ priority: 1, status: 'closed' }))
+  await old.put({ id: 30, status: 'closed' })
+  during = () => old.put({ id: 0, status: 'open' })
+  t.equal(await errorCode(next.ready()), 'resolved', 'the search has passed the row')
+  during = undefined
+  t.equal(await errorCode(next.ready()), 'LEVEL_INVALID_ROW')
+})
+
+onBoth('a start searches only after a mark, and only for a field with a default', async (t, { users, db }) => {
+  let runs = 0
+  const counted = (fields: object): z.ZodType => z.preprocess(row => runs++ >= 0 && row, Issue.extend(fields))
+  const runsOfStart = async (tab: Table): Promise<number> => {
+    runs = 0
+    await tab.ready()
+    return runs
+  }
+  const declared = { by: ['note', 'priority'], byOwner: ['owner'] }
+  const next = users({ schema: counted({ priority, note: z.string().optional(), owner: z.string() }), indexes: declared })
+  await next.ready()
+  await next.putMany(Array.from({ length: 300 }, (_, id) => ({ id, owner: 'ann' })))
+  t.deepEqual([await marksIn(db), await runsOfStart(next)], [[], 0], 'its own rows leave no mark')
+  await users().put({ id: 300, priority: 1 })
+  t.deepEqual(await marksIn(db), ['lacks/1/note', 'lacks/2/owner'])
+  t.ok(await runsOfStart(next) < 300, 'it takes only a sample')
+  await users().put({ id: 300, owner: 'bob' })
+  t.ok(await runsOfStart(next) > 300, 'the default of priority gives a search')
+  t.ok(await runsOfStart(next) < 300, 'and only one')
+  await next.drop('by')
+  t.deepEqual(await marksIn(db), ['lacks/2/owner'])
+})
+
+onBoth('a default is checked for the rows that a program without it has begun to index', async (t, { users }) => {
+  await fill(users(), 100, id => id === 0 ? {} : { priority: 1 })
+  const stop = new AbortController()
+  const old = users({ schema: Issue.extend({ priority: z.number().optional() }), indexes })
+  await errorCode(old.ready({ signal: stop.signal, onProgress: () => { stop.abort() } }))
+  t.equal(await errorCode(users({ schema: Issue.extend({ priority }), indexes }).ready()), 'LEVEL_INVALID_ROW')
+})
+
+test('a read-only client searches, and leaves the mark', { timeout }, async t => {
+  const { node, client } = served(t)
+  const open = (owner: any): Table => table(owner, 'users', { schema: Issue.extend({ priority }), key: ['id'], indexes } as any) as Table
+  await open(node).ready()
+  await table(node, 'users', { key: ['id'] }).put({ id: 1 })
+  const reader = open(client(secrets.reading))
+  t.equal(await errorCode(reader.ready()), 'LEVEL_INVALID_ROW')
+  await backfill(open(node))
+  t.deepEqual([await errorCode(reader.ready()), await marksIn(node.db)], ['resolved', ['lacks/1/priority']])
+})

@@ -1,0 +1,81 @@
+/** The index option `missing`. */
+import { z } from 'zod'
+import type { Table } from '../../../../lib/add-ons/table/index.ts'
+import { table } from '../../../../lib/add-ons/table/index.ts'
+import { errorCode } from '../../../support/toolkit.ts'
+import { caught, clean, fill, ids, onBoth } from './support.ts'
+
+const Issue = z.object({ id: z.int(), title: z.string() })
+const byPriority = { fields: ['priority'], missing: { priority: 3 } }
+const withPriority = (value: number): z.ZodType => Issue.extend({ priority: z.number().default(value) })
+
+onBoth('a field and its index take one deployment, and survive a rollback', async (t, { users }) => {
+  const old = users({ schema: Issue })
+  const next = (): Table => users({ schema: withPriority(3), defaults: true, indexes: { byPriority } })
+  await old.insert({ id: 1, title: 'before' })
+  await next().ready()
+  await next().insert({ id: 2, title: 'urgent', priority: 1 })
+  await old.ready()
+  await next().ready()
+  await old.putMany([{ id: 3, title: 'old writer' }, { id: 4, title: 'deleted' }])
+  await old.del(4)
+  const last = next()
+  await last.ready()
+  t.deepEqual((await last.find('byPriority')).rows.map(({ id, priority }) => [id, priority]), [[2, 1], [1, 3], [3, 3]])
+  t.deepEqual(await old.get(1), { id: 1, title: 'before' }, 'no row is rewritten')
+  t.equal(await last.updateMany('byPriority', { eq: [3], limit: 1 }, row => { row.priority = 2 }), 1)
+  await old.put({ id: 2, title: 'replaced' })
+  t.deepEqual([ids(await last.find('byPriority', { eq: [3] })), await old.check()], [[2, 3], { rows: 3, ...clean }])
+  t.deepEqual((await old.indexes())[0]?.missing, { priority: 3 })
+})
+
+onBoth('missing applies to where, unique, lower, nested fields and the fields beside each', async (t, { users }) => {
+  const indexes = {
+    bySlot: { fields: ['slot'], unique: true, where: { status: 'booked' }, missing: { status: 'booked' } },
+    byCity: { fields: [{ path: 'home.city', lower: true }], missing: { 'home.city': 'Oslo' } },
+    byTag: { fields: ['rank', 'tags'], each: 'tags', missing: { rank: null } }
+  }
+  const old = users()
+  await old.putMany([{ id: 1, slot: 'Mon', tags: ['a', 'b'] }, { id: 2, slot: 'Mon', status: null, home: { city: null } }])
+  const next = users({ indexes })
+  await next.ready()
+  t.equal(await errorCode(old.insert({ id: 3, slot: 'Mon' })), 'LEVEL_CONDITION_FAILED')
+  t.deepEqual(ids(await next.find('byCity', { eq: ['OSLO'] })), [1], 'null is a value')
+  t.deepEqual(ids(await next.find('byTag', { eq: [null, 'b'] })), [1])
+  await old.update(1, row => ({ ...row, status: 'cancelled', rank: 2 }))
+  await old.insert({ id: 3, slot: 'Mon' })
+  t.deepEqual([(await next.getBy('bySlot', 'Mon')).id, await next.check()], [3, { rows: 3, ...clean }])
+})
+
+onBoth('ready() rejects a default that differs from missing, behind any number of invalid rows', async (t, { users }) => {
+  await fill(users(), 90, id => ({ title: id === 50 ? 'valid' : 5, priority: 1 }))
+  const open = (schema: z.ZodType, index: object = byPriority): Table => users({ schema, indexes: { byPriority: index } })
+  const { code, message } = await caught(open(withPriority(4)).ready())
+  t.deepEqual([code, await users().indexes()], ['LEVEL_TABLE_MISMATCH', []], 'the wrong index is not stored')
+  t.match(message, /missing 'priority' as 3, but the schema's default is 4/)
+  await open(withPriority(3)).ready()
+  const transformed = Issue.extend({ priority: z.number().optional().transform(value => value ?? 5) })
+  const others = [open(withPriority(5)), open(transformed), open(withPriority(5), { ...byPriority, missing: { priority: 5 } })]
+  for (const other of others) t.equal(await errorCode(other.ready()), 'LEVEL_TABLE_MISMATCH')
+  t.equal(await errorCode(open(Issue.extend({ priority: z.number().optional() })).ready()), 'resolved')
+
+  const home = z.object({ city: z.string().optional() }).default({ city: 'Oslo' })
+  const nested = { byCity: { fields: ['home.city'], missing: { 'home.city': 'Rome' } } }
+  t.match((await caught(users({ schema: Issue.extend({ home }), indexes: nested }).ready())).message, /default is "Oslo"/)
+})
+
+onBoth('missing takes only values that a query can name, for fields of the index', async (t, { owner }) => {
+  const schema = z.object({ id: z.int(), at: z.iso.datetime().optional(), tags: z.array(z.string()), stamp: z.number() })
+  const start = (by: object): Promise<string> =>
+    errorCode(Promise.try(() => table(owner, 't', { schema, stamps: ['stamp'], key: ['id'], indexes: { by } } as any).ready()))
+  const cases: Array<[object, string]> = [
+    [{ fields: ['at'], missing: { id: 1 } }, 'TypeError'],
+    [{ fields: ['at'], missing: { at: undefined } }, 'TypeError'],
+    [{ fields: ['tags'], each: 'tags', missing: { tags: 'a' } }, 'TypeError'],
+    [{ fields: ['stamp'], missing: { stamp: 0 } }, 'TypeError'],
+    [{ fields: ['at'], missing: { at: 0 } }, 'LEVEL_INVALID_KEY'],
+    [{ fields: ['at'], missing: { at: '2020-01-01T00:00:00Z' } }, 'LEVEL_TABLE_MISMATCH'],
+    [{ fields: ['at'], missing: { at: '2020-01-01T00:00:00.000Z' } }, 'resolved']
+  ]
+  for (const [by, outcome] of cases) t.equal(await start(by), outcome, JSON.stringify(by))
+})
