@@ -152,6 +152,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/add-ons/serve/pieces': ['pieces of any size are joined'],
   'unit/add-ons/table/call-order': ['random calls in Promise.all() equal the same', 'functions and schemas may await any read of the'],
   'unit/add-ons/table/client-count': ['random counts'],
+  'unit/add-ons/table/deployments': ['random deployments keep each index whole'],
   'unit/add-ons/table/formats': ALL,
   'unit/add-ons/table/large-rows': ['rows of mixed sizes'],
   'unit/add-ons/table/random-schemas': ALL,

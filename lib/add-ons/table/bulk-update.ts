@@ -71,8 +71,8 @@ export class BulkUpdate implements PieceWriter {
     const { code, message, index, issues } = first.error
     const summary = `Rows refused: ${this.#refusedCount}, see 'refused'. The first is ` +
       `${describeKey(this.#declared, first.key)}: ${message}`
-    const details = { key: first.key, refused: this.#refused, ...index !== undefined && { index }, ...issues && { issues } }
-    throw new TableError(code, summary, details)
+    const details = { ...index !== undefined && { index }, ...issues && { issues } }
+    throw new TableError(code, summary, { ...details, key: first.key, refused: this.#refused })
   }
 }
 

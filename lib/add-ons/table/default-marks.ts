@@ -52,7 +52,9 @@ export class DefaultMarks {
   }
 
   /** Each mark gets a new value, which shows a search that a write has come in between. No mark is read. */
-  write (tx: Transaction, indexes: readonly Index[], writes: ReadonlyArray<{ row?: Row | undefined }>): Promise<void>[] {
+  write (
+    tx: Transaction, indexes: readonly Index[], writes: ReadonlyArray<{ readonly row: Row | undefined }>
+  ): Array<Promise<void>> {
     const storage = this.#storage
     const watched = this.#watched.get(indexes) ?? this.#watch(indexes)
     return watched
@@ -65,7 +67,8 @@ export class DefaultMarks {
     const isUndeclared = (index: Index): boolean => !declared.indexes.some(({ name }) => name === index.name)
     const isStricterElsewhere = (exposed: IndexedField): boolean => recordedCount(exposed) > 0 &&
       recordedCount(exposed) > countRequired(descriptionsOf(declared, [exposed.field]).description, exposed.field)
-    const watched = exposedFields(indexes).filter(exposed => isUndeclared(exposed.index) || isStricterElsewhere(exposed))
+    const watched = exposedFields(indexes)
+      .filter(exposed => isUndeclared(exposed.index) || isStricterElsewhere(exposed))
     this.#watched.set(indexes, watched)
     return watched
   }

@@ -45,7 +45,8 @@ export class NewDefaults {
     const [stored, tokens] =
       await Promise.all([readStoredDescription(storage), storage.read(undefined, exposed.map(markAt))])
     const before = readDescription(stored)
-    const stricter = exposed.filter(({ field }) => countRequired(this.#description, field) > countRequired(before, field))
+    const stricter = exposed
+      .filter(({ field }) => countRequired(this.#description, field) > countRequired(before, field))
     await this.#record(stricter)
     const marks: Mark[] = []
     for (const [i, each] of exposed.entries()) {
@@ -64,7 +65,7 @@ export class NewDefaults {
     await this.#clear(marks.filter(({ token }) => token !== undefined))
   }
 
-  /** Records newly required fields in the definitions, so that older programs leave marks even for their own indexes. */
+  /** Records newly required fields in the definitions, so that older programs mark even their own indexes. */
   async #record (stricter: readonly IndexedField[]): Promise<void> {
     const storage = this.#storage
     const recorded = (index: Index): Index => {

@@ -266,7 +266,7 @@ export const tableMutants: readonly Mutant[] = [
     file: 'lib/add-ons/table/default-marks.ts',
     find: ' || isStricterElsewhere(exposed)',
     replace: '',
-    test: 'test/unit/add-ons/table/deployments.test.ts'
+    test: 'test/unit/add-ons/table/default-marks.test.ts'
   },
   {
     name: 'table: a search clears a mark that has changed meanwhile',

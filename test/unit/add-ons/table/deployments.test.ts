@@ -38,12 +38,15 @@ interface Process {
 
 const met = new Set<string>()
 
-/** Changes one field, adds or removes one index, or does both. */
+/** Gives an indexed field a default, or changes one field and the indexes. */
 function nextRelease (random: Random, last: Release, number: number): Release {
   const defaults = { ...last.defaults }
   const indexes = { ...last.indexes }
+  const indexed = Object.values(indexes).flatMap(({ fields, where = {} }) => [...fields, ...Object.keys(where)])
+  const optional = FIELDS.find(name => indexed.includes(name) && defaults[name] === undefined)
+  if (optional !== undefined && random.chance(0.6)) return { defaults: { ...defaults, [optional]: random.pick(VALUES) }, indexes }
   const field = random.pick(FIELDS)
-  if (!(field in defaults) || random.chance(0.6)) defaults[field] = random.pick([undefined, undefined, ...VALUES])
+  if (!(field in defaults) || random.chance(0.6)) defaults[field] = random.pick([undefined, undefined, undefined, ...VALUES])
   const oldest = Object.keys(indexes)[0]
   if (oldest !== undefined && random.chance(0.2)) delete indexes[oldest]
   if (random.chance(0.6)) {
