@@ -61,6 +61,8 @@ function describeBlocker (core: Core | null, minConsensus: number | null, others
       ? reason
       : `${reason}: ${missing.join(', ')}${adviceToFounders(core?.founding ?? null, minConsensus)}`
   }
+  // Members send no heartbeats to an observer, so its idle links are silent between their pings.
+  if (core?.observes === true) return ''
   const silent = others.silent.filter(id => core?.knownView?.members.includes(id) !== false)
   if (silent.length > 0) return `no answer from ${silent.map(id => others.labelOf(id)).join(', ')}`
   if (core?.ready === true) return ''

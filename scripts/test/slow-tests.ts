@@ -351,6 +351,7 @@ unit/add-ons/table/random-schemas
 unit/add-ons/table/recursive-description
 unit/add-ons/table/schemas
 unit/add-ons/table/shared-edits
+unit/add-ons/table/tracing lib/base/tracing.ts lib/base/meter.ts lib/replicator/transactions docs/troubleshooting.md
 unit/add-ons/table/unbuilt-unique
 unit/base/await-using index.ts
 unit/base/option-rule lib/database index.ts

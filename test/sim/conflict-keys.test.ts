@@ -1,9 +1,14 @@
 /** The key that `LEVEL_CONFLICT` names. `SEEDS=1-200` runs more seeds. */
+import { once } from 'node:events'
 import test from 'tape'
 import type { ReplicatorError, Transaction } from '../../index.ts'
+import { acquire } from '../../lib/add-ons/lock/index.ts'
 import { table } from '../../lib/add-ons/table/index.ts'
+import { hiddenRange } from '../../lib/replicator/kernel/hidden.ts'
+import { requireKernel } from '../../lib/replicator/kernel/kernel.ts'
+import { simulatedTrio } from '../support/simulated-trio.ts'
 import { searchSeeds } from '../support/tier.ts'
-import { conflictKeys, places } from './harness/conflict-keys.ts'
+import { conflictKeys, places, READ_TWIN, WRITTEN_TWIN } from './harness/conflict-keys.ts'
 import { addOne, distantCallers, times } from './harness/distant-client.ts'
 
 const timeout = 600_000
@@ -57,6 +62,20 @@ for (const place of ['node', 'client'] as const) {
     t.deepEqual([code, key], ['LEVEL_CONFLICT', 'n'])
   })
 
+  test(`conflict keys, ${place}: a key that was written only before the snapshot is not named`, { timeout }, async t => {
+    const { cluster, on, sleep } = await distantCallers(place, 1, 10_000)
+    const { db } = cluster.machine('a')
+    // The node remembers writes while this transaction runs.
+    const open = on.transaction(() => sleep(1000))
+    await cluster.until(sleep(10).then(() => db.put('earlier', '')))
+    const { code, key } = await cluster.until(errorOf(on.transaction(async tx => {
+      await Promise.all([tx.get('earlier'), tx.get(READ_TWIN), addOne(tx)])
+      await (tx.attempt === 1 ? db.put(WRITTEN_TWIN, '') : sleep(1000))
+    }, { timeoutMs: 500 })))
+    await cluster.until(open)
+    t.deepEqual([code, key], ['LEVEL_CONFLICT', undefined])
+  })
+
   test(`conflict keys, ${place}: stats() counts transactions and their retries`, { timeout }, async t => {
     const { cluster, on } = await distantCallers(place, 1, 10_000)
     const { db, replicator } = cluster.machine('a')
@@ -70,6 +89,27 @@ for (const place of ['node', 'client'] as const) {
     t.deepEqual([after.transactions - before.transactions, after.transactionRetries - before.transactionRetries], [2, 3])
   })
 }
+
+test('conflict keys: an observer takes no idle link for an outage', { timeout }, async t => {
+  const { cluster, a, until } = await simulatedTrio({ names: ['a', 'b', 'c', 'o'], replicators: { o: { role: 'observer' } } })
+  const { code, key } = await until(errorOf(cluster.machine('o').replicator.transaction(async tx => {
+    await addOne(tx)
+    await (tx.attempt === 1 ? a.db.put('n', '5') : once(tx.signal, 'abort'))
+  }, { timeoutMs: 2900 })))
+  t.deepEqual([code, key], ['LEVEL_CONFLICT', 'n'])
+})
+
+test('conflict keys: a reserved key is not named', { timeout }, async t => {
+  const { cluster, on, sleep } = await distantCallers('node', 1, 10_000)
+  const { replicator } = cluster.machine('a')
+  const { hidden } = requireKernel(replicator)
+  const range = hiddenRange('locks')
+  const { code, key } = await cluster.until(errorOf(on.transaction(async tx => {
+    await Promise.all([hidden.lastIn(tx, range, range), addOne(tx)])
+    await (tx.attempt === 1 ? acquire(replicator, 'lock') : sleep(1000))
+  }, { timeoutMs: 500 })))
+  t.deepEqual([code, key], ['LEVEL_CONFLICT', undefined])
+})
 
 test('conflict keys: a write that the node no longer has in memory is not named', { timeout }, async t => {
   const { cluster, on, sleep } = await distantCallers('node', 1, 60_000)

@@ -3,35 +3,55 @@ import type { KeyDetails } from '../../replicator/transactions/conflict-key.ts'
 import { keyDescribers } from '../../replicator/transactions/conflict-key.ts'
 import { prefixWithin } from '../handle/claims.ts'
 import { decodeKey, entryPrefix, isRowKey } from './keys.ts'
-import { cached } from './schema/cached.ts'
-import type { TableStorage } from './storage.ts'
+import type { Space, TableStorage } from './storage.ts'
 
-/** Describes a key of one sublevel, given without its prefix. */
-type Describer = (key: string) => KeyDetails
+interface KnownSublevel {
+  readonly space: Space
+  readonly table: string
+  readonly fields: readonly string[] | null
+  /** Weak, because a program may make and drop a table for each of many tenants. */
+  readonly storage: WeakRef<TableStorage>
+}
 
-/** The describers of each database, by the prefix of their sublevel. */
-const byDatabase = new WeakMap<object, Map<string, Describer>>()
+/** The sublevels of the tables that were declared on one database. */
+class KnownTables {
+  readonly #byPrefix = new Map<string, KnownSublevel>()
+  /** The lengths of the prefixes, which are few even if the tables are many. */
+  readonly #lengths = new Set<number>()
+
+  add (storage: TableStorage, space: Space): void {
+    const prefix = prefixWithin(storage.handle.db, storage.level(space))
+    const { path: table, declared: { key: fields } } = storage
+    this.#byPrefix.set(prefix, { space, table, fields, storage: new WeakRef(storage) })
+    this.#lengths.add(prefix.length)
+  }
+
+  describe (key: string): KeyDetails | undefined {
+    for (const length of this.#lengths) {
+      const sublevel = this.#byPrefix.get(key.slice(0, length))
+      const local = key.slice(length)
+      if (sublevel === undefined || !isRowKey(local)) continue
+      return sublevel.space === 'rows' ? describeRow(sublevel, local) : describeEntry(sublevel, local)
+    }
+    return undefined
+  }
+}
 
 export function describeConflicts (storage: TableStorage): void {
   const { db } = storage.handle
-  const describers = cached(byDatabase, db, () => new Map())
-  describers.set(prefixWithin(db, storage.level('rows')), key => describeRow(storage, key))
-  describers.set(prefixWithin(db, storage.level('meta')), key => describeEntry(storage, key))
-  keyDescribers.set(db, key => {
-    for (const [prefix, describe] of describers) {
-      if (key.startsWith(prefix) && isRowKey(key.slice(prefix.length))) return describe(key.slice(prefix.length))
-    }
-    return undefined
-  })
+  const known = keyDescribers.get(db) as KnownTables | undefined ?? new KnownTables()
+  known.add(storage, 'rows')
+  known.add(storage, 'meta')
+  keyDescribers.set(db, known)
 }
 
-function describeRow ({ path: table, declared }: TableStorage, key: string): KeyDetails {
-  const values = decodeKey(declared.key, key)
+function describeRow ({ table, fields }: KnownSublevel, key: string): KeyDetails {
+  const values = decodeKey(fields, key)
   if (values === null) return { table }
   return { table, rowKey: values.length === 1 ? values[0] as string | number : values }
 }
 
-function describeEntry ({ path: table, lastDefinitions }: TableStorage, key: string): KeyDetails {
-  const index = lastDefinitions?.indexes.find(({ id }) => key.startsWith(entryPrefix(id)))
+function describeEntry ({ table, storage }: KnownSublevel, key: string): KeyDetails {
+  const index = storage.deref()?.lastDefinitions?.indexes.find(({ id }) => key.startsWith(entryPrefix(id)))
   return index === undefined ? { table } : { table, index: index.name }
 }

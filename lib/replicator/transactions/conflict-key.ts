@@ -8,7 +8,7 @@ import { isReserved } from '../../store/keys.ts'
 export type KeyDetails = Pick<ReplicatorError, 'table' | 'rowKey' | 'index'>
 
 /** For each database that has tables: finds the table that a key belongs to. */
-export const keyDescribers = new WeakMap<object, (key: string) => KeyDetails | undefined>()
+export const keyDescribers = new WeakMap<object, { describe (key: string): KeyDetails | undefined }>()
 
 /** The errors that have left a transaction. An outer function may rethrow one, and must not rename it. */
 const named = new WeakSet<ReplicatorError>()
@@ -48,5 +48,6 @@ export function nameConflict (error: unknown, db: object, key: Uint8Array | unde
   if (key === undefined) return error
   const text = toText(key)
   const isText = compareBytes(toBytes(text), key) === 0
-  return Object.assign(error, isText ? { key: text, ...keyDescribers.get(db)?.(text) } : { key: new Uint8Array(key) })
+  if (!isText) return Object.assign(error, { key: new Uint8Array(key) })
+  return Object.assign(error, { key: text }, keyDescribers.get(db)?.describe(text))
 }

@@ -21,6 +21,7 @@ const LINGER_MS = 50
 const LANES_MAX = 128
 /** A call that times out in a lane searches this many operations for its key. Thousands may time out together. */
 const SEARCHED_MAX = 1000
+/** A call that is held back picks its key from this many of its writes. */
 const OFFERED_MAX = 8
 
 /**
@@ -138,9 +139,10 @@ export class Transactions implements LaneHost {
   }
 
   /** The keys that this attempt writes, and that queued calls write too. */
-  #queuedWritesOf ({ view }: TransactionRun): Uint8Array[] {
-    const keys = Array.from(view.writes.operations, ({ key }) => key)
-    return keys.filter(key => this.#lanes.some(lane => lane.footprint.hasWrite(key))).slice(0, OFFERED_MAX)
+  #queuedWritesOf (run: TransactionRun): Uint8Array[] {
+    const lanes = this.#lanesOf(run)
+    const keys = Array.from(run.view.writes.operations, ({ key }) => key)
+    return keys.filter(key => lanes.some(lane => lane.footprint.hasWrite(key))).slice(0, OFFERED_MAX)
   }
 
   async #start (call: Call): Promise<CallResult> {

@@ -19,7 +19,7 @@ const TIMEOUT_MS = 300
 const WRITE_EVERY_MS = 10
 const WORK_MS = 15
 /** These have the same 32-bit FNV-1a hash, so a write of one refuses a transaction that has read the other. */
-const [READ_TWIN, WRITTEN_TWIN] = ['costarring', 'liquid']
+export const [READ_TWIN, WRITTEN_TWIN] = ['costarring', 'liquid']
 
 type Named = Pick<ReplicatorError, 'key' | 'table' | 'rowKey' | 'index'>
 
