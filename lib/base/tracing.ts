@@ -1,6 +1,4 @@
 /** Publishes calls with `node:diagnostics_channel`, and measures them. See "Tracing" in `docs/reference/stats.md`. */
-import type { AsyncLocalStorage } from 'node:async_hooks'
-import type { TracingChannel } from 'node:diagnostics_channel'
 import type { Meter, Meters } from './meter.ts'
 import { currentMeter, setMeters } from './meter.ts'
 
@@ -8,9 +6,19 @@ import { currentMeter, setMeters } from './meter.ts'
 const diagnostics = globalThis.process?.getBuiltinModule?.('node:diagnostics_channel')
 const asyncHooks = globalThis.process?.getBuiltinModule?.('node:async_hooks')
 
+interface TracingChannel {
+  readonly hasSubscribers: boolean
+  tracePromise (fn: () => Promise<void>, context: object): PromiseLike<void>
+}
+
+interface MeterStorage {
+  getStore (): Meter | undefined
+  run<Result> (meter: Meter, work: () => Result): Result
+}
+
 /** One tracing channel. Callers check `hasSubscribers` first, so that an untraced call allocates nothing. */
 export class CallChannel {
-  readonly #channel: TracingChannel<object> | undefined
+  readonly #channel: TracingChannel | undefined
 
   constructor (name: string) {
     this.#channel = diagnostics?.tracingChannel?.(`quorum-level:${name}`)
@@ -35,7 +43,7 @@ export class CallChannel {
   }
 }
 
-let storage: AsyncLocalStorage<Meter> | undefined
+let storage: MeterStorage | undefined
 /** The number of `CallMeter.run()` calls that have not ended. While it is 0, no code looks for a meter. */
 let running = 0
 
@@ -45,7 +53,7 @@ const meters: Meters = {
 }
 
 function inContextOf<Result> (meter: Meter, work: () => Result): Result {
-  storage ??= asyncHooks && new asyncHooks.AsyncLocalStorage()
+  storage ??= asyncHooks && new asyncHooks.AsyncLocalStorage<Meter>()
   return storage === undefined ? work() : storage.run(meter, work)
 }
 

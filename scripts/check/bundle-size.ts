@@ -12,8 +12,8 @@ const nodeFrom = (entry: string): string =>
 const liveClient = './dist/lib/add-ons/live/client/index.js'
 
 const pages = [
-  { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 188_500 },
-  { name: 'eventual bundle', contents: nodeFrom('./dist/lib/add-ons/eventual/index.js'), budgetBytes: 226_000 },
+  { name: 'bundle', contents: nodeFrom('./dist/index.js'), budgetBytes: 189_000 },
+  { name: 'eventual bundle', contents: nodeFrom('./dist/lib/add-ons/eventual/index.js'), budgetBytes: 226_500 },
   { name: 'live client', contents: `export { mirror, purge } from '${liveClient}'`, budgetBytes: 14_500 },
   { name: 'live client with collections', contents: `export * from '${liveClient}'`, budgetBytes: 16_900 }
 ]

@@ -80,6 +80,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'sim/client-writes': ['client writes: in any mix of deadlines, bad'],
   'sim/clients': ['clients: under faults, reads are linearizable'],
   'sim/clones': ['a member that has met the clone first takes the'],
+  'sim/conflict-keys': ['each error names a key that its own call read'],
   'sim/contention': [
     'calls that run out of time on a healthy cluster',
     'so have increments and updates of rows',

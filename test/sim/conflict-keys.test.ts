@@ -47,6 +47,16 @@ for (const place of ['node', 'client'] as const) {
     t.deepEqual([...new Set(errors.filter(({ code }) => code === 'LEVEL_CONFLICT').map(({ key }) => key))], ['n'])
   })
 
+  test(`conflict keys, ${place}: an increment names its counter`, { timeout }, async t => {
+    const { cluster, db, sleep } = await distantCallers(place, 1, 10_000)
+    const { replicator } = cluster.machine('a')
+    const adding = times(3, () => replicator.transaction(tx => addOne(tx).then(() => sleep(500))))
+    const counter = place === 'node' ? replicator : db
+    const { code, key } = await cluster.until(sleep(600).then(() => errorOf(counter.increment('n', 1, { timeoutMs: 200 }))))
+    await cluster.until(Promise.all(adding))
+    t.deepEqual([code, key], ['LEVEL_CONFLICT', 'n'])
+  })
+
   test(`conflict keys, ${place}: one conflict suffices, and an outer transaction keeps the inner one's key`, { timeout }, async t => {
     const { cluster, on, sleep } = await distantCallers(place, 1, 10_000)
     const { db } = cluster.machine('b')

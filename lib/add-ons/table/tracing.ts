@@ -1,11 +1,5 @@
 /** Publishes the calls of tables. See "Tracing" in `docs/reference/stats.md`. */
 import { CallChannel, CallMeter } from '../../base/tracing.ts'
-import type { Table } from './table.ts'
-
-type Method = (this: Table, ...args: unknown[]) => any
-/** The methods that return a promise. */
-type Operation =
-  { [Name in keyof Table]: Table[Name] extends (...args: any[]) => Promise<unknown> ? Name : never }[keyof Table]
 
 interface Rule {
   /** Whether the first argument names an index. */
@@ -17,8 +11,7 @@ interface Rule {
 const one = (): number => 1
 const none = (): number => 0
 
-/** The compiler demands a rule for each new method. */
-const rules: Record<Operation, Rule> = {
+const rules = {
   get: { rowsOf: one },
   getMany: { rowsOf: (rows: unknown[]) => rows.filter(row => row !== undefined).length },
   getBy: { rowsOf: one, hasIndex: true },
@@ -36,13 +29,20 @@ const rules: Record<Operation, Rule> = {
   indexes: { rowsOf: none },
   check: { rowsOf: none },
   drop: { rowsOf: none, hasIndex: true }
+} satisfies Record<string, Rule>
+
+type Operation = keyof typeof rules
+
+/** Makes the compiler demand a rule for each method that returns a promise. */
+type WithRules<Table> = {
+  [Name in Exclude<keyof Table, Operation>]: Table[Name] extends (...args: any[]) => Promise<unknown> ? never : unknown
 }
 
 const channel = new CallChannel('table')
 
 /** Wraps the methods of the class. Without a subscriber, a wrapper only calls its method. */
-export function traceCalls (prototype: object, nameOf: (table: Table) => string): void {
-  const methods = prototype as Record<Operation | 'iterate', Method>
+export function traceCalls<Table> (prototype: Table & WithRules<Table>, nameOf: (table: Table) => string): void {
+  const methods = prototype as unknown as Record<Operation | 'iterate', (this: Table, ...args: unknown[]) => any>
   for (const [operation, { hasIndex, rowsOf }] of Object.entries(rules) as Array<[Operation, Rule]>) {
     const method = methods[operation]
     methods[operation] = function (...args) {
