@@ -166,6 +166,6 @@ test('a script that is a client reads a page of keys again when its iterator is 
 })
 
 test('all code of the pages was run', { timeout }, async (t) => {
-  t.deepEqual([...unused], ['http', 'nginx'], 'cluster/http-servers and interop/http-nginx run these')
+  t.deepEqual([...unused], [], 'each example is run')
   t.doesNotMatch(text, /(?<!-->)\n```js\n/, 'all of it is marked')
 })
