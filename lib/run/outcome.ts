@@ -40,5 +40,6 @@ export function ofError (error: Error): Outcome {
 /** The outcome of a graceful stop because of `failure`. `stop` is how that stop has ended. */
 export function ofStopFor (failure: ProgramFailure, stop: Outcome): Outcome {
   const outcome = ofError(failure)
-  return { ...outcome, message: `${outcome.message}. It was asked to stop. ${stop.message}` }
+  const message = `${outcome.message}. It was asked to stop. ${stop.message}`
+  return { ...outcome, message, isOverdue: stop.isOverdue }
 }

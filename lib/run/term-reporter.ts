@@ -106,11 +106,13 @@ export class TermReporter {
   }
 
   /** Records an end that nobody has asked for. Like the next two, it resolves when the record has settled. */
-  async endAsFailed ({ summary, hasFailedCheck }: Pick<Outcome, 'summary' | 'hasFailedCheck'>): Promise<void> {
-    const { name, failures } = this.#record
+  async endAsFailed ({ summary, hasFailedCheck, isOverdue }: Outcome): Promise<void> {
+    const { name, failures, token } = this.#record
     const exit = `${name}: ${summary}`
     const awaitsRecovery = this.#record.awaitsRecovery || hasFailedCheck
-    await this.#end({ state: 'failed', failures: failures + 1, exit, awaitsRecovery }, `The program failed on ${exit}`)
+    const killedTerm = isOverdue ? token : this.#record.killedTerm
+    const changes = { state: 'failed', failures: failures + 1, exit, awaitsRecovery, killedTerm } as const
+    await this.#end(changes, `The program failed on ${exit}`)
   }
 
   async endAsStopped (): Promise<void> {

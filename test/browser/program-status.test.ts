@@ -56,7 +56,7 @@ test("a standby's card says where its reason is, and a dead machine's page links
   const { program } = await untilStandbys(hosts[0].machine, 2)
   const standby = hosts.findLast(({ name }) => name !== program?.machine)!
   standby.prune()
-  await shows('no-standby', `[data-program="${standby.name}"]`, "This machine's log has the reason")
+  await shows('no-standby', `[data-program="${standby.name}"]`, `The log of ${standby.name} has the reason`)
   t.match(standby.supervisor.events('no-standby').at(-1)?.message ?? '', /working directory .* cannot be entered/)
 
   await page.locator('#lost a').nth(1).waitFor({ state: 'attached' })

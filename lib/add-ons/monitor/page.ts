@@ -242,9 +242,9 @@ function programSection (program: ProgramReport | null, nodes: readonly NodeRepo
   })}</div></section>`
 }
 
-function whyNoStandby ({ live }: NodeReport, { pinnedTo }: ProgramReport): string {
+function whyNoStandby ({ name, live }: NodeReport, { pinnedTo }: ProgramReport): string {
   if (pinnedTo !== null) return `The program is pinned to ${pinnedTo}.`
-  return live ? "This machine's log has the reason, unless it runs with --node-only." : 'Its node is not live.'
+  return live ? `The log of ${name} has the reason, unless it runs with --node-only.` : 'Its node is not live.'
 }
 
 function roleOf (name: string, program: ProgramReport): Remark {

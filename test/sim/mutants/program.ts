@@ -2,6 +2,7 @@ import type { Mutant } from './index.ts'
 
 const folder = 'lib/run'
 const test = 'test/unit/run/program.test.ts'
+const healthTest = 'test/unit/run/health-watch.test.ts'
 
 /** Bugs of `quorum-level run`. */
 export const programMutants: readonly Mutant[] = [
@@ -123,5 +124,33 @@ export const programMutants: readonly Mutant[] = [
     find: "bound('gte') ?? bound('gt')",
     replace: "bound('gt') ?? bound('gte')",
     test
+  },
+  {
+    name: 'program: a successor with a failing status holds its callers',
+    file: `${folder}/term-reporter.ts`,
+    find: ' && !isHealthy && !isTolerated',
+    replace: ' && !isHealthy',
+    test: healthTest
+  },
+  {
+    name: 'program: a pass after an outage counts as a slow start',
+    file: `${folder}/health-watch.ts`,
+    find: 'isHolding ? askedAt : undefined',
+    replace: 'firstPassAt ?? askedAt',
+    test: healthTest
+  },
+  {
+    name: 'program: a 429 counts as a pass',
+    file: `${folder}/health-watch.ts`,
+    find: 'if (!isRateLimited) failures.count',
+    replace: 'failures.count',
+    test: healthTest
+  },
+  {
+    name: 'program: a freeze of the machine counts as a hang',
+    file: `${folder}/awake-clock.ts`,
+    find: 'Math.min(this.#time.now() - began, timeoutMs)',
+    replace: 'this.#time.now() - began',
+    test: healthTest
   }
 ]

@@ -4,6 +4,8 @@ import type { ProgramReport } from '../../../lib/add-ons/monitor/program.ts'
 import { remarkOnProgram } from '../../../lib/add-ons/monitor/program.ts'
 import type { TermRecord } from '../../../lib/add-ons/monitor/program-records.ts'
 import { noTerm, programKeys, readProgramRecords } from '../../../lib/add-ons/monitor/program-records.ts'
+import { ofError, ofExit } from '../../../lib/run/outcome.ts'
+import { ProgramFailure } from '../../../lib/run/program-failure.ts'
 import { recordLostTerm, TermReporter } from '../../../lib/run/term-reporter.ts'
 import { MemoryLevel } from 'memory-level'
 import { Replicator } from '../../../index.ts'
@@ -99,10 +101,23 @@ test('failures add up over terms, and the events stay bounded', { timeout }, asy
   let last: TermRecord | null = null
   for (let i = 0; i < 50; i++) {
     const { reporter, at } = begin(last)
-    await reporter.endAsFailed({ summary: 'it exited with code 1', hasFailedCheck: false })
+    await reporter.endAsFailed(ofExit({ description: 'has exited with code 1', code: 1 }))
     last = await at(60)
   }
   t.same([last?.failures, last?.events.length], [50, 30])
+})
+
+test('the summary of an end continues a sentence, and leaves out what could name a path', { timeout }, async t => {
+  const outcomes = [
+    ofExit({ description: 'could not be started', cause: 'spawn /srv/app ENOENT', code: null }),
+    ofError(new ProgramFailure('its event loop has not turned (for 60 s)')),
+    ofError(new Error('It has opened /srv/app/other'))
+  ]
+  t.same(outcomes.map(({ summary, message }) => [summary, message]), [
+    ['it could not be started', 'The program could not be started (spawn /srv/app ENOENT)'],
+    ['its event loop has not turned (for 60 s)', 'The program cannot continue on this machine. Its event loop has not turned (for 60 s)'],
+    ['see its log', 'The program cannot continue on this machine. It has opened /srv/app/other']
+  ])
 })
 
 test('records that were overwritten by hand are read without an error, and a pin or a stop still holds', { timeout }, async t => {
