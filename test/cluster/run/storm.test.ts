@@ -10,6 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Test } from 'tape'
 import test from 'tape'
 import { Random } from '../../support/check/random.ts'
+import type { Call } from '../../support/program/callers.ts'
 import { Callers } from '../../support/program/callers.ts'
 import { setHealth, withHealthRoute } from '../../support/program/dependency.ts'
 import { Fleet, FORWARDED_PORT } from '../../support/program/fleet.ts'
@@ -58,10 +59,21 @@ function healthRounds (t: Test, fleet: Fleet, callers: Callers): Round[] {
   const { hosts } = fleet.network
   const monitor = fleet.monitorOf(hosts[0])
 
+  const failedSince = (length: number): Call[] =>
+    callers.calls.slice(length).filter(({ outcome }) => outcome !== null && outcome !== 'acknowledged')
+
   /** After an earlier failing status, the next move waits for ten minutes, unless the program has run for one. */
   async function stableHost (): Promise<Host> {
     await statusWhen(monitor, ({ program }) => program?.state === 'running' && program.failures === 0)
     return await fleet.heal()
+  }
+  /** Resolves once the program has been stopped for its status, and another machine has it in this state. */
+  async function failOn (failing: readonly Host[], from: Host, state: string): Promise<void> {
+    const supervisor = fleet.supervisorOf(from)
+    const { length } = supervisor.events('program-ended')
+    setHealth(failing, 503)
+    await supervisor.until(() => supervisor.events('program-ended').length > length)
+    await statusWhen(monitor, ({ program }) => program?.state === state && program.machine !== from.name)
   }
   /** Outlasts `--hang-timeout`, during which the same process has to serve all callers. */
   async function staysServed (what: string, health: string): Promise<void> {
@@ -71,7 +83,7 @@ function healthRounds (t: Test, fleet: Fleet, callers: Callers): Round[] {
     const { length } = callers.calls
     await delay(1000 * (HANG_SECONDS + 12))
     await callers.untilServed()
-    const failed = callers.calls.slice(length).filter(({ outcome }) => outcome !== null && outcome !== 'acknowledged')
+    const failed = failedSince(length)
     const status = await statusWhen(monitor, ({ program }) => program)
     t.same([exists(pid), failed, status.health], [true, [], health], `${what}: ${status.summary.text}`)
     setHealth(hosts, 200)
@@ -80,15 +92,17 @@ function healthRounds (t: Test, fleet: Fleet, callers: Callers): Round[] {
 
   return [
     ['a dependency is down for all', async () => {
-      const { name } = await stableHost()
-      setHealth(hosts, 503)
-      await statusWhen(monitor, ({ program }) => program?.state === 'unhealthy' && program.machine !== name)
+      const host = await stableHost()
+      const { length } = callers.calls
+      await failOn(hosts, host, 'unhealthy')
       await staysServed('the successor', 'bad')
+      // These programs end at SIGTERM without finishing their requests.
+      const failed = failedSince(length)
+      t.equal(new Set(failed.map(({ caller }) => caller)).size, failed.length, `no caller has lost two calls: ${JSON.stringify(failed.slice(0, 8))}`)
     }],
     ['a dependency is down for one', async () => {
       const host = await stableHost()
-      setHealth([host], 503)
-      await statusWhen(monitor, ({ program }) => program?.state === 'running' && program.machine !== host.name)
+      await failOn([host], host, 'running')
       setHealth([host], 200)
     }],
     ['a rate limit', async () => {
