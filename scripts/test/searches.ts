@@ -195,6 +195,7 @@ export const searches: Readonly<Record<string, readonly string[]>> = {
   'unit/store/reserved-keys': ALL,
   'unit/run/flag-advice': ['the printed flags are accepted'],
   'unit/run/forward/streams': ALL,
+  'unit/run/health-watch': ['whatever statuses a program gives'],
   'unit/run/program': ['calls that nobody awaits give the results', 'a clear() of several writes'],
   'unit/run/term-reporter': ['in any order of its checks'],
   'unit/tools/command/access-line': ['the secrets of generators and of people are'],
