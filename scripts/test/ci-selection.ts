@@ -10,7 +10,8 @@ export const alwaysSelected: readonly string[] = [
   // Chromium
   'browser/servers',
   // The last release: in a mixed cluster, and compared with this version
-  'cluster/upgrade', 'released/program-upgrade', 'released/compare/last-interfaces', 'released/compare/last-release',
+  'cluster/upgrade', 'released/program-upgrade', 'released/client-counts',
+  'released/compare/last-interfaces', 'released/compare/last-release',
   // The stored data of every release
   ...['adapters', 'archives', 'autopilot', 'databases', 'dumps', 'exchanges', 'feeds', 'live', 'program', 'queues', 'tables', 'transfers']
     .map(name => `released/${name}`),

@@ -1,4 +1,4 @@
-/** The call `count` came with 3.1.0. Needs the git history. */
+/** Counts on the node, and lookups by key, came with 3.1.0. Needs the git history. */
 import { MemoryLevel } from 'memory-level'
 import test from 'tape'
 import { Replicator } from '../../index.ts'
@@ -15,7 +15,7 @@ const current = { Replicator, connect, serve, table }
 const files = ['index.ts', ...['client', 'serve', 'table'].map(name => `lib/add-ons/${name}/index.ts`)]
 
 for (const older of ['node', 'client']) {
-  test(`a client counts rows if its ${older === 'node' ? 'node is' : 'own code is'} of 3.0.0`, { timeout }, async (t) => {
+  test(`a client counts and lists rows if its ${older === 'node' ? 'node is' : 'own code is'} of 3.0.0`, { timeout }, async (t) => {
     const released = await importReleased<typeof current>(releaseNamed('3.0.0'), files)
     const ofNode = older === 'node' ? released : current
     const ofClient = older === 'client' ? released : current
@@ -30,6 +30,7 @@ for (const older of ['node', 'client']) {
     await items.rows.sublevel('nested').put('key', 'value')
     const counts = [items.count('primary'), items.count('byGroup', { eq: [1] }), items.count('byGroup', { limit: 7 })]
     t.deepEqual(await Promise.all(counts), [1500, 500, 7])
+    t.deepEqual((await items.find('primary', { reverse: true, limit: 2 })).rows, [{ id: 1499, group: 2 }, { id: 1498, group: 1 }])
     t.equal(server.stats().connections, 1, 'the node has understood every call')
   })
 }

@@ -1,5 +1,6 @@
-/** A client's `count()` without `filter` or `tx`, which its node makes. The right answers come from the tests' own rows. */
+/** A client's `count()`, and its pages by key, which take one call each. The right answers come from the tests' own rows. */
 import { setTimeout as delay } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { ClassicLevel } from 'classic-level'
 import { MemoryLevel } from 'memory-level'
 import type { Test } from 'tape'
@@ -82,7 +83,7 @@ const fill = async (items: Table, count: number): Promise<void> => {
 }
 
 for (const store of Object.keys(stores) as StoreName[]) {
-  test(`random counts beside writes and nested sublevels, ${store}`, { timeout }, async (t) => {
+  test(`random counts and pages beside writes and nested sublevels, ${store}`, { timeout }, async (t) => {
     for (const seed of searchSeeds(6, 2)) {
       const random = new Random(seed)
       const { node, items } = await scene(t, store)
@@ -111,6 +112,10 @@ for (const store of Object.keys(stores) as StoreName[]) {
         ])
         const count = await own.count(index, { ...query, limit })
         if (count !== Math.min(limit, [...rows.values()].filter(matches).length)) wrong.push({ index, query, limit, count })
+        if (index !== 'primary') continue
+        const page = { ...query, reverse: random.chance(0.5), limit: random.pick([1, 20, 700, 1023, 1024]) }
+        const sorted = [...rows.values()].filter(matches).sort((a, b) => page.reverse ? b.id - a.id : a.id - b.id)
+        if (!isDeepStrictEqual((await own.find(index, page)).rows, sorted.slice(0, page.limit))) wrong.push(page)
       }
       t.deepEqual(wrong, [], `seed ${seed}`)
     }
