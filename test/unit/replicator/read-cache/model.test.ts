@@ -50,10 +50,7 @@ function rangeIn (state: State, { gte, lt }: Bounds, reverse = false): Array<[st
   return (reverse ? keys.reverse() : keys).map(key => [key, String(state.get(key))])
 }
 
-/** A test that about one entry in eight fails, and whose result changes with each of its inputs. */
-function verdictOf (name: string, ...texts: Array<string | undefined>): boolean {
-  return hashOfId(name + texts.map(text => text?.slice(0, 20)).join()) % 8 !== 0
-}
+const inputsOf = (...texts: Array<string | undefined>): string => JSON.stringify(texts.map(text => text?.slice(0, 20)))
 
 /** Keeps only the first two entries, whether or not it has read more. */
 const TWO_ENTRIES: ByteLimit = {
@@ -80,6 +77,8 @@ class Model {
   readonly #snapshots: Array<{ state: State }> = []
   /** Whether most values are so large that a write splits a span. */
   readonly #hasLargeValues: boolean
+  /** The inputs of each test that has passed. */
+  readonly #passed = new Set<string>()
   /** Whether the next iterator skips a table. */
   #skips = false
   #serial = 0
@@ -228,17 +227,22 @@ class Model {
     const prefix = random.pick(['', '', '', 'c', 'a'])
     const name = hasRows ? first : 'no rows'
     const firstValue = hasRows ? valueIn(state, first, { valueEncoding: 'utf8' }) as string : undefined
-    const test: EntryTest = { name, passes: (...texts) => verdictOf(name, firstValue, ...texts) }
+    const passes: EntryTest['passes'] = (...texts) => {
+      const inputs = inputsOf(name, firstValue, ...texts)
+      // About one entry in eight fails.
+      if (hashOfId(inputs) % 8 !== 0) this.#passed.add(inputs)
+      return this.#passed.has(inputs)
+    }
     const byteLimit = random.next() < 0.3 ? random.pick([TWO_ENTRIES, ONE_STEP]) : undefined
-    const query = { ...range, first, prefix, byteLimit, test: random.next() < 0.8 ? test : undefined }
+    const query = { ...range, first, prefix, byteLimit, test: random.next() < 0.8 ? { name, passes } : undefined }
     const all = rangeIn(state, range, range.reverse).slice(0, range.limit)
     const read = hasRows ? this.cache.ranges.readRows(query) : this.cache.ranges.read({ ...query, snapshot })
     this.#check(`the range ${JSON.stringify(query)}`, read.then(result => {
       if (result === undefined) return snapshot === undefined ? 'nothing' : 'right'
       const { entries, isCut, hasPassed, values } = result as Awaited<ReturnType<NodeReadCache['ranges']['readRows']>> & {}
       if (!isDeepStrictEqual(entries, isCut ? all.slice(0, entries.length) : all)) return entries
-      const passes = entries.every(([key, value], i) => verdictOf(name, values?.[0], key, value, values?.[i + 1]))
-      if (hasPassed && !passes) return 'a pass of entries that fail'
+      const areTested = entries.every(([key, value], i) => this.#passed.has(inputsOf(name, values?.[0], key, value, values?.[i + 1])))
+      if (hasPassed && !areTested) return 'a pass of entries that have not passed'
       if (values === undefined) return hasRows && byteLimit === undefined ? 'no rows' : 'right'
       const rowKeys = [first, ...entries.map(([, key]) => prefix + key)]
       const rowsIn = (each: State) => rowKeys.map(key => valueIn(each, key, { valueEncoding: 'utf8' }))

@@ -10,10 +10,10 @@ import { serve } from '../../../../lib/add-ons/serve/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { storeCaches } from '../../../../lib/database/store-cache.ts'
 import { serve as serveHttp, TOKEN } from '../../../support/admin.ts'
-import { defer } from '../../../support/toolkit.ts'
+import { defer, eventually } from '../../../support/toolkit.ts'
 import type { Item } from './lists.ts'
 import { DECLARATION, itemsOf, listNode, watchIterators } from './lists.ts'
-import { times } from './support.ts'
+import { hitsOf, oneNode, times } from './support.ts'
 
 const timeout = 60_000
 const [ALL, SHOP] = ['the-secret-of-all-the-data-here', 'the-secret-of-the-shop-and-no-more']
@@ -78,20 +78,24 @@ test('spans: pages that are too large for the cache to start are whole', { timeo
   t.equal(lookup.mock.callCount(), 1, 'after one refusal, the client uses its iterator at once')
 })
 
-test('spans: a snapshot gets no later write, and no range while it has unapplied ones', { timeout }, async t => {
-  const { db, replicator } = await listNode(t, [])
+test('spans: a snapshot gets all earlier writes, and no later one', { timeout }, async t => {
+  const { db, replicator } = await oneNode(t)
   const { ranges } = storeCaches.get(db)!
   const read = async (snapshot?: object) => (await ranges.read({ gte: 'k', lt: 'l', reverse: false, limit: 9, snapshot }))?.entries
-  await db.put('k1', 'old')
+  let value = 0
+  // A node defers its applies while nobody reads.
+  const unapplied = await eventually(async () => {
+    await db.put('k', `${++value}`)
+    const { applied, committed } = replicator.stats()
+    return applied < committed && db.snapshot()
+  })
+  const entries = [['k', `${value}`]]
+  t.equal(await read(unapplied), undefined, 'a snapshot with unapplied writes is left to an iterator')
   await replicator.sync()
+  t.deepEqual(await read(), entries)
   const old = db.snapshot()
-  t.deepEqual([await read(old), await read(old)], times(2, () => [['k1', 'old']]))
-  for (let i = 0; i < 20; i++) {
-    await db.put('k1', `${i}`)
-    const snapshot = db.snapshot()
-    t.deepEqual(await read(snapshot) ?? [['k1', `${i}`]], [['k1', `${i}`]])
-    await snapshot.close()
-  }
-  t.deepEqual([await read(), await read(old)], [[['k1', '19']], undefined])
-  await old.close()
+  t.equal(await hitsOf(replicator, async () => { t.deepEqual(await read(old), entries) }), 1)
+  await db.put('k', 'new')
+  t.deepEqual([await read(), await read(old)], [[['k', 'new']], undefined])
+  await Promise.all([old.close(), unapplied.close()])
 })
