@@ -10,10 +10,11 @@ import { serve } from '../../../../lib/add-ons/serve/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { storeCaches } from '../../../../lib/database/store-cache.ts'
 import { serve as serveHttp, TOKEN } from '../../../support/admin.ts'
-import { defer, eventually } from '../../../support/toolkit.ts'
+import { cluster, defer, eventually } from '../../../support/toolkit.ts'
+import { nodeOf } from '../../../support/hidden.ts'
 import type { Item } from './lists.ts'
 import { DECLARATION, itemsOf, listNode, watchIterators } from './lists.ts'
-import { hitsOf, oneNode, times } from './support.ts'
+import { hitsOf, times } from './support.ts'
 
 const timeout = 60_000
 const [ALL, SHOP] = ['the-secret-of-all-the-data-here', 'the-secret-of-the-shop-and-no-more']
@@ -79,15 +80,15 @@ test('spans: pages that are too large for the cache to start are whole', { timeo
 })
 
 test('spans: a snapshot gets all earlier writes, and no later one', { timeout }, async t => {
-  const { db, replicator } = await oneNode(t)
+  const { db, replicator } = (await cluster(t, { store: 'disk' })).a
   const { ranges } = storeCaches.get(db)!
   const read = async (snapshot?: object) => (await ranges.read({ gte: 'k', lt: 'l', reverse: false, limit: 9, snapshot }))?.entries
   let value = 0
-  // A node defers its applies while nobody reads.
+  // A member defers its applies while nobody reads.
   const unapplied = await eventually(async () => {
     await db.put('k', `${++value}`)
-    const { applied, committed } = replicator.stats()
-    return applied < committed && db.snapshot()
+    const { applied, visible } = nodeOf(replicator).core!
+    return applied < visible && db.snapshot()
   })
   const entries = [['k', `${value}`]]
   t.equal(await read(unapplied), undefined, 'a snapshot with unapplied writes is left to an iterator')
