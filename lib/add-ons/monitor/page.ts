@@ -236,9 +236,9 @@ function programSection (program: ProgramReport | null, nodes: readonly NodeRepo
     const { name } = node
     const role = program === null ? UNKNOWN_ROLE : roleOf(name, program)
     const { health, text } = role
+    const reason = program !== null && role === NO_STANDBY ? whyNoStandby(node, program) : null
     return html`<article data-program="${name}"><h3><span class="${health}">${signs[health]}</span> ${name}</h3>
-<p class="${health === 'good' ? 'soft' : health}">${text}</p>
-<p class="note soft">${program !== null && role === NO_STANDBY ? whyNoStandby(node, program) : null}</p></article>`
+<p class="${health === 'good' ? 'soft' : health}">${text}</p><p class="note soft">${reason}</p></article>`
   })}</div></section>`
 }
 

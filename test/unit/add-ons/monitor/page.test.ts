@@ -31,7 +31,7 @@ test('the title of a page in the background says how the cluster is', { timeout 
 
   // What the script uses of a browser.
   const nothing = { nodeName: 'MAIN', childNodes: [], attributes: [] }
-  const lost = { hidden: true }
+  const lost = { ...nothing, hidden: true }
   const document = {
     title: '● berlin: well', hidden: true, getElementById: () => lost, querySelector: () => nothing, addEventListener: () => {}
   }
@@ -49,7 +49,7 @@ test('the title of a page in the background says how the cluster is', { timeout 
     location: { href: 'http://db1:9000/', host: 'db1:9000' },
     Node: { TEXT_NODE: 3 },
     Date: { now: () => now },
-    DOMParser: class { parseFromString (): object { return { title: '■ berlin: not well', querySelector: () => nothing } } },
+    DOMParser: class { parseFromString (): object { return { title: '■ berlin: not well', getElementById: () => nothing, querySelector: () => nothing } } },
     setTimeout: (next: () => void) => { run = next }
   })
   const pass = async (ms: number): Promise<string> => {
