@@ -23,7 +23,7 @@ export async function countOnNode (session: Session, query: KeyCount): Promise<K
   return result && { count: result.count, value: textOf(result.value) }
 }
 
-/** All pieces read one snapshot, and each has its own deadline. Resolves with undefined if the store has no snapshots. */
+/** All pieces read one snapshot, each with its own deadline. Resolves with undefined if the store has no snapshots. */
 async function countInPieces (
   { connector }: Session, connection: Connection, query: KeyCount
 ): Promise<ResultOf<'count'> | undefined> {
