@@ -292,7 +292,7 @@ async function runSeed (seed: number, seen: Set<string>, released: Package | und
       entries += wanted.length
     }
     const keys: string[] = await db.sublevel('t.table').keys().all()
-    same(keys.filter(key => key !== 'description' && key !== 'cursor-key').length, entries + 1, 'the number of keys beside the rows')
+    same(keys.filter(key => key !== 'description' && key !== 'cursor-key' && !key.startsWith('lacks/')).length, entries + 1, 'the number of keys beside the rows')
     same(await tab.check({ repair: false }), { rows: rows.size, missing: 0, stale: 0, duplicates: [], invalid: [] }, 'check()')
     await Promise.all([...clients, releasedDb].map(client => client?.close()))
   })())

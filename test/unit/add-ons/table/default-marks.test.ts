@@ -1,8 +1,11 @@
 /** Rows that an old program stores without a default, after the index was built. */
 import test from 'tape'
 import { z } from 'zod'
+import { declarationOf } from '../../../../lib/add-ons/table/definitions.ts'
 import type { Table } from '../../../../lib/add-ons/table/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
+import { restoreRows } from '../../../../lib/add-ons/table/restore-rows.ts'
+import { TableStorage } from '../../../../lib/add-ons/table/storage.ts'
 import { secrets } from '../../../support/served.ts'
 import { errorCode } from '../../../support/toolkit.ts'
 import { caught, fill, ids, onBoth, served, timeout } from './support.ts'
@@ -90,6 +93,31 @@ onBoth('a default is checked for the rows that a program without it has begun to
   const old = users({ schema: Issue.extend({ priority: z.number().optional() }), indexes })
   await errorCode(old.ready({ signal: stop.signal, onProgress: () => { stop.abort() } }))
   t.equal(await errorCode(users({ schema: Issue.extend({ priority }), indexes }).ready()), 'LEVEL_INVALID_ROW')
+})
+
+onBoth('a hook and a restore leave marks, and concurrent marks do not conflict', async (t, { owner, db, users }) => {
+  const next = users({ schema: Issue.extend({ priority }), indexes })
+  await next.ready()
+  const old = users()
+  const attempts = await Promise.all(Array.from({ length: 20 }, (_, id) =>
+    owner.transaction((tx: any) => old.put({ id }, { tx }).then(() => tx.attempt))))
+  t.deepEqual([...new Set(attempts)], [1])
+
+  const storage = new TableStorage(owner, 'users', declarationOf({ key: ['id'] }))
+  const backup = [{ key: old.keyOf(1), text: '{"id":1}', ttlMs: undefined }]
+  const writes = {
+    restore: () => owner.transaction((tx: any) => restoreRows(storage, tx, backup, { overwrite: true, dryRun: false })),
+    hook () {
+      old.rows.hooks.prewrite.add(({ value }: any) => { delete value.priority })
+      return old.put({ id: 1, priority: 1 })
+    }
+  }
+  for (const [name, write] of Object.entries(writes)) {
+    await backfill(next)
+    await next.ready()
+    await write()
+    t.deepEqual(await marksIn(db), ['lacks/1/priority'], name)
+  }
 })
 
 test('a read-only client searches, and leaves the mark', { timeout }, async t => {
