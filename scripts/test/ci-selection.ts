@@ -25,6 +25,8 @@ export const alwaysSelected: readonly string[] = [
   // The options, flags and entry points that no other selected test uses
   'cluster/rare-flags', 'unit/add-ons/adapters/session', 'unit/add-ons/compat/compat', 'unit/replicator/peer-address',
   'unit/replicator/read-cache/replaced', 'unit/tools/command/export-archive',
+  // Changes of a table's schema, also beside programs of the last release
+  'unit/add-ons/table/deployments', 'released/table-defaults',
   // The manual's log of slow calls, and the keys of conflicts
   'unit/add-ons/table/tracing', 'sim/conflict-keys',
   // The checks themselves

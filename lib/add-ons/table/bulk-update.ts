@@ -2,7 +2,7 @@
 import { codes } from '../../base/errors.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { LISTED_MAX } from './backfill.ts'
-import type { PieceWriter, WrittenPiece } from './bulk.ts'
+import type { PieceUpdater, WrittenPiece } from './bulk.ts'
 import type { Declaration } from './definitions.ts'
 import type { RowWrite } from './entry-plan.ts'
 import { describeKey, TableError } from './errors.ts'
@@ -13,7 +13,7 @@ import type { Rewrite, RowCondition, RowWriter } from './writer.ts'
 const refusals = new Set<unknown>([codes.condition, codes.invalidRow, codes.tooLarge])
 
 /** One call of `updateMany()`. */
-export class BulkUpdate implements PieceWriter {
+export class BulkUpdate implements PieceUpdater {
   readonly #declared: Declaration
   readonly #writer: RowWriter
   readonly #rewrite: Rewrite

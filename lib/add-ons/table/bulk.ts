@@ -8,7 +8,6 @@ import { assert, codes, ReplicatorError } from '../../base/errors.ts'
 import { abortable, Conditions, nextTurnOf } from '../../base/wait.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { declareWrite } from '../handle/declare-write.ts'
-import type { BulkUpdate } from './bulk-update.ts'
 import type { RowWrite } from './entry-plan.ts'
 import { TableError } from './errors.ts'
 import type { Index } from './keys.ts'
@@ -52,6 +51,12 @@ export interface PieceWriter {
   write (tx: Transaction, writes: readonly RowWrite[], toClean: Index[]): Promise<WrittenPiece>
   /** Records a row that cannot be written, so that the call continues. Without this method, such a row ends it. */
   refuse? (row: RefusedRow): void
+}
+
+export interface PieceUpdater extends PieceWriter {
+  /** Updates one row within `tx`. Resolves with whether it has written the row. */
+  writeIn (tx: Transaction, key: string, condition: RowCondition): Promise<boolean>
+  assertNoneRefused (): void
 }
 
 /** One call on many rows. Each of its methods resolves with the number of rows that it has written. */
@@ -128,7 +133,7 @@ export class BulkWrite {
     })
   }
 
-  async update (selection: Selection, most: number, update: BulkUpdate): Promise<number> {
+  async update (selection: Selection, most: number, update: PieceUpdater): Promise<number> {
     try {
       await this.#walk(selection, most, update, true)
       update.assertNoneRefused()
@@ -219,7 +224,7 @@ export class BulkWrite {
     return this.#writeIn(tx, selection, most, (key, condition) => this.#writer.del({ tx }, key, condition))
   }
 
-  updateIn (tx: Transaction, selection: Selection, most: number, update: BulkUpdate): Promise<number> {
+  updateIn (tx: Transaction, selection: Selection, most: number, update: PieceUpdater): Promise<number> {
     const write = (key: string, condition: RowCondition): Promise<boolean> => update.writeIn(tx, key, condition)
     return this.#writeIn(tx, selection, most, write, () => { update.assertNoneRefused() })
   }

@@ -10,7 +10,7 @@ import {
 } from './indexed-times.ts'
 import { mapValuesAt } from './json.ts'
 import type { IndexShape, Row } from './keys.ts'
-import { encodeGivenKey } from './query.ts'
+import { encodeGivenKey } from './given-key.ts'
 import { cached } from './schema/cached.ts'
 import { describeRows } from './schema/describe.ts'
 import type { Description } from './schema/description.ts'

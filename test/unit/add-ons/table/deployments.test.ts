@@ -138,8 +138,7 @@ for (const seed of searchSeeds(40, 4)) {
 }
 
 if (isWhole) {
-  test('the deployments have met each outcome', t => {
+  test('the deployments have met each outcome', { timeout }, async t => {
     t.deepEqual([...met].sort(), ['LEVEL_INVALID_ROW', 'LEVEL_TABLE_MISMATCH', 'resolved'])
-    t.end()
   })
 }
