@@ -51,7 +51,7 @@ for (const place of ['node', 'client'] as const) {
     const { cluster, db, sleep } = await distantCallers(place, 1, 10_000)
     const { replicator } = cluster.machine('a')
     const adding = times(3, () => replicator.transaction(tx => addOne(tx).then(() => sleep(500))))
-    const counter = place === 'node' ? replicator : db
+    const counter: any = place === 'node' ? replicator : db
     const { code, key } = await cluster.until(sleep(600).then(() => errorOf(counter.increment('n', 1, { timeoutMs: 200 }))))
     await cluster.until(Promise.all(adding))
     t.deepEqual([code, key], ['LEVEL_CONFLICT', 'n'])
