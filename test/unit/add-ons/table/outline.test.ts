@@ -120,10 +120,17 @@ onBoth('ready() finds old times and missing defaults once, and the data tools ge
 })
 
 onBoth('a time with a fixed precision is found by a Date', async (t, { owner }) => {
-  const times = [mini.object({ at: mini.iso.datetime({ precision: 0 }) }), z3.object({ at: z3.string().datetime({ precision: 0 }) })]
+  const times = [mini.object({ at: mini.iso.datetime({ precision: 0 }) }), z3.object({ at: z3.string().datetime({ precision: 0 }).length(20) })]
   for (const [i, schema] of times.entries()) {
     const rows: any = table(owner, `t${i}`, { schema, key: ['at'] } as any)
     await rows.insert({ at: '2027-04-06T09:00:00Z' })
     t.deepEqual(await rows.get(new Date('2027-04-06T09:00Z')), { at: '2027-04-06T09:00:00Z' })
   }
+})
+
+onBoth('a time of zod 3 whose seconds are optional cannot be a key', async (t, { owner }) => {
+  const at = z3.string().datetime({ precision: 0 })
+  t.ok(['2027-04-06T09:00Z', '2027-04-06T09:00:00Z'].every(text => at.safeParse(text).success), 'one time has two forms')
+  const rows = table(owner, 'visits', { schema: z3.object({ at }), key: ['at'] } as any)
+  t.match(String(await caught(rows.ready())), /^TypeError.*remove its 'precision'/)
 })

@@ -5,10 +5,13 @@ import {
   UNKNOWN, withDefault
 } from './parts.ts'
 
-export function readZod3 ({ _def: def }: any, lazyDepth = 0): Part {
+const TIME_WITHOUT_SECONDS = '2026-01-31T09:30Z'
+
+export function readZod3 (schema: any, lazyDepth = 0): Part {
+  const def = schema._def
   const read = (inner: unknown): Part => readZod3(inner, lazyDepth)
   switch (def.typeName) {
-    case 'ZodString': return sequence([scalar('string'), ...def.checks.flatMap(readCheck)])
+    case 'ZodString': return sequence([scalar('string'), ...def.checks.flatMap((check: any) => readCheck(check, schema))])
     case 'ZodNumber': return scalar('number')
     case 'ZodBoolean': return scalar('boolean')
     case 'ZodDate': return DATE
@@ -38,9 +41,14 @@ function withEffect (inner: Part, effect: any): Part {
   return sequence(effect.type === 'preprocess' ? [conversion, inner] : [inner, conversion])
 }
 
-function readCheck (check: any): Part[] {
+function readCheck (check: any, schema: any): Part[] {
   switch (check.kind) {
-    case 'datetime': return [format('date-time', check)]
+    case 'datetime': {
+      // In zod 3.25, `precision: 0` makes the seconds optional, unless another check requires them.
+      const hasTwoForms = check.precision === 0 && schema.safeParse(TIME_WITHOUT_SECONDS).success
+      const precisions = hasTwoForms ? [0, -1] : [check.precision]
+      return [union(precisions.map(precision => format('date-time', { ...check, precision })))]
+    }
     case 'date': return [format('date')]
     // Each of these is named after the method of strings that it calls.
     case 'trim': case 'toLowerCase': case 'toUpperCase': return [normalizer(text => text[check.kind]())]
