@@ -16,6 +16,7 @@ import { describeRows } from './schema/describe.ts'
 import type { Description } from './schema/description.ts'
 import { readDescription } from './schema/description.ts'
 import { typesOfField } from './schema/field-types.ts'
+import { takesOnlyTimes } from './schema/input-times.ts'
 import { fixedTimeKeywords, fixedTimesSchemaOf } from './schema/libraries.ts'
 import { outlineOf } from './schema/outline.ts'
 import {
@@ -134,7 +135,9 @@ export class FieldValues {
     if (typeof bound !== 'string') return bound
     if (bound !== value && AFTER_9999.test(bound)) return END_OF_9999
     const { isCalendar = false, isDay = false } = this.#fieldsOf().find(field => field.name === name) ?? {}
-    if (!isCalendar || sortsAmongTimes(isDay ? bound.slice(0, DAY_EXAMPLE.length) : bound)) return bound
+    if (!isCalendar && !this.#takesOnlyTimes(name)) return bound
+    const text = isDay ? bound.slice(0, DAY_EXAMPLE.length) : bound
+    if (sortsAmongTimes(text) || normalTimeOf(text) !== undefined) return bound
     const examples = isDay ? DAY_EXAMPLE : `${DAY_EXAMPLE} or ${TIME_EXAMPLE}, or pass a Date`
     throw invalidKey(`The bound ${quoted(bound)} would sort wrongly in ${quoted(`${name}`)}: write it like ${examples}`)
   }
@@ -189,6 +192,11 @@ export class FieldValues {
         return value
       })
     }
+  }
+
+  #takesOnlyTimes (name: string | undefined): boolean {
+    const { schema, jsonSchema } = this.#declared
+    return name !== undefined && schema !== undefined && jsonSchema === undefined && takesOnlyTimes(schema, name)
   }
 
   #fieldsOf (indexes: readonly IndexShape[] = this.#declared.indexes): Field[] {

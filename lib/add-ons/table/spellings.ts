@@ -18,6 +18,9 @@ import type { Speller } from './schema/speller.ts'
 import { spellerOf } from './schema/speller.ts'
 import type { TableStorage } from './storage.ts'
 import { callsIn } from './table-calls.ts'
+import { normalTimeOf } from './times.ts'
+
+const BOUNDS = ['gt', 'gte', 'lt', 'lte'] as const
 
 /** In each method, `given` is a key or `eq` of `index`, as the caller has passed it. */
 export class Spellings {
@@ -78,8 +81,9 @@ export class Spellings {
   }
 
   /** The range of a query. Its cursor shows which spelling the first page has taken. */
-  rangeOf (index: string, query: RangeOptions): QueryRange {
+  rangeOf (index: string, given: RangeOptions): QueryRange {
     const { declared } = this.#storage
+    const query = this.#withStoredTimes(index, given)
     try {
       return new QueryRange(declared, index, query, this.#values)
     } catch (error) {
@@ -113,6 +117,14 @@ export class Spellings {
     // A check after the deletion would see the writes of later calls.
     if (this.respelled(index, given) === undefined) return del()
     return trackWrite(tx, callsIn(tx, this.#storage).select(() => this.#assertNoOther(tx, index, given), del))
+  }
+
+  /** Spells the bounds that are times as a write would: `09:00:00Z` sorts after a stored `09:00:00.000Z`. */
+  #withStoredTimes (index: string, query: RangeOptions): RangeOptions {
+    const spell = this.#spellersOf(index)[Array.isArray(query.eq) ? query.eq.length : 0]
+    if (spell === undefined) return query
+    const times = BOUNDS.filter(name => normalTimeOf(query[name]) !== undefined)
+    return { ...query, ...Object.fromEntries(times.map(name => [name, spell(query[name] as string)])) }
   }
 
   async #assertNoOther (tx: Transaction | undefined, index: string, given: unknown): Promise<void> {

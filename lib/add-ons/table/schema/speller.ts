@@ -3,6 +3,7 @@
  * refinement: that may be asynchronous, or may look up this very field.
  */
 import { isPromise } from '../../../base/is-promise.ts'
+import { normalTimeOf } from '../times.ts'
 import type { Schema } from '../types.ts'
 import { cached } from './cached.ts'
 import type { Stage } from './structure/parts.ts'
@@ -34,7 +35,7 @@ export function spellerOf (schema: Schema, field: string): Speller | undefined {
 function spell (alternatives: readonly Alternative[], text: string): string {
   const [stored, ...others] = alternatives.map(stages => outputOf(stages, text)).filter(output => output !== undefined)
   if (typeof stored !== 'string' || stored === text || others.some(other => other !== stored)) return text
-  return lettersOf(stored) === lettersOf(text) ? stored : text
+  return lettersOf(stored) === lettersOf(text) || isSameTime(stored, text) ? stored : text
 }
 
 /** Undefined if a stage refuses the text. */
@@ -46,7 +47,8 @@ function outputOf (stages: Alternative, text: string): unknown {
     const isRefused = stage.kind === 'type' && typeof value === 'string' && !stage.accepts(value)
     if (isRefused || value === undefined) return undefined
   }
-  return onlyElementOf(value)
+  const output = onlyElementOf(value)
+  return output instanceof Date ? output.toJSON() : output
 }
 
 function onlyElementOf (value: unknown): unknown {
@@ -66,6 +68,11 @@ function converted (conversion: Conversion, value: unknown): unknown {
     // A write of this value would fail too, so no row has it.
     return undefined
   }
+}
+
+function isSameTime (stored: string, text: string): boolean {
+  const time = normalTimeOf(text)
+  return time !== undefined && time === normalTimeOf(stored)
 }
 
 /** The letters and digits of a text, without case and accents. */

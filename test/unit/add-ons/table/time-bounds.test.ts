@@ -1,11 +1,13 @@
 /** A bound on a field of times or days sorts where it seems to, or is refused. */
 import { z } from 'zod'
+import * as z3 from 'zod/v3'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { errorCode } from '../../../support/toolkit.ts'
 import { caught, onBoth } from './support.ts'
 
 const cutoff = new Date('2027-04-06T08:00:00Z')
 const times = ['2027-04-06T07:00:00Z', '2027-04-06T09:00:00Z', '2030-01-01T00:00:00Z']
+const toDate = (time: string | Date) => new Date(time)
 const wrongDays = [
   `${cutoff}`, cutoff.toUTCString(), '4/6/2027', '06.04.2027', '2027/04/06', '20270406', '2027-4-6', '2027-04-9',
   `${cutoff.getTime()}`, 'undefined', 'Invalid Date', ' 2027-04-06', Temporal.PlainTime.from('08:00')
@@ -25,6 +27,7 @@ onBoth('text in another form is refused as a bound, and deletes nothing', async 
   const kinds = [
     [z.iso.datetime(), times, [...wrongDays, ...wrongTimes]],
     [z.iso.datetime({ precision: 0 }).nullable(), times, [...wrongDays, ...wrongTimes]],
+    [z.date().or(z.iso.datetime()).transform(toDate).optional(), times, [...wrongDays, ...wrongTimes]],
     [z.iso.date(), ['2027-04-05', '2027-04-07', '2030-01-01'], wrongDays]
   ] as const
   for (const [at, values, bounds] of kinds) {
@@ -55,6 +58,26 @@ onBoth('a time with a zone, the start of a stored time and a sentinel are bounds
     t.equal(await errorCode(rows.count(index, { lt: midnight })), 'LEVEL_INVALID_KEY')
   }
   for await (const [rows, index] of tablesOf(owner, z.iso.datetime().or(z.literal('never')), [...times, 'never'])) {
+    t.equal(await rows.count(index, { gte: 'never' }), 1, 'a field with other text')
+  }
+})
+
+onBoth('a time that a transform turns into a Date is found and bounded in any form', async (t, { owner }) => {
+  const schemas = [
+    z.object({ id: z.int(), at: z.iso.datetime({ offset: true }).transform(toDate) }),
+    z3.object({ id: z3.number(), at: z3.string().datetime({ offset: true }).transform(time => toDate(time).toISOString()) })
+  ]
+  for (const [i, schema] of schemas.entries()) {
+    const rows: any = table(owner, `t${i}`, { schema, key: ['at'], indexes: { by: ['id', 'at'] } } as any)
+    await rows.putMany(times.map(at => ({ id: 1, at })))
+    for (const time of ['2027-04-06T09:00:00Z', '2027-04-06T01:00:00-08:00']) {
+      const counts = ['lt', 'lte', 'gte', 'gt'].map(name => rows.count('by', { eq: [1], [name]: time }))
+      t.deepEqual(await Promise.all(counts), [1, 2, 2, 1], time)
+      t.deepEqual(await rows.get(time), { id: 1, at: '2027-04-06T09:00:00.000Z' })
+    }
+    t.equal(await errorCode(rows.delMany('primary', { lt: `${cutoff}` })), 'LEVEL_INVALID_KEY')
+  }
+  for await (const [rows, index] of tablesOf(owner, z.iso.datetime().transform(toDate).or(z.literal('never')), [...times, 'never'])) {
     t.equal(await rows.count(index, { gte: 'never' }), 1, 'a field with other text')
   }
 })
