@@ -49,8 +49,7 @@ export function layoutViolations (entries: ReadonlyArray<readonly [key: string, 
       groups.every(({ name, jobs }) => Number(tails.get(name)) >= Number(jobs.at(-1)?.sequence)),
     'Each band with a job is listed':
       jobs.every(({ key }) => !key.startsWith('/lane/') || control.has(`lane/${key.split('/')[2]}`)),
-    'A running job has a lease':
-      running.every(job => control.has(`lease${isPlain(job) ? '' : '+'}/${job.key.slice(0, 16)}`)),
+    'A running job has a lease': running.every(({ key }) => control.has(`lease/${key.slice(0, 16)}`)),
     'Each sample has its job':
       [...under('!index!due/').keys(), ...under('!index!waiting').keys()]
         .every(place => jobs.some(({ key }) => key === place))

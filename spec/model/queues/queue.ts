@@ -178,7 +178,7 @@ export class QueueModel {
     for (const job of jobs) {
       const isLast = job.attempts >= this.#options.attempts
       if (this.#options.retrySharedCrashes && jobs.length > 1) {
-        Object.assign(job, { excused: job.excused + 1, crashes: Math.max(job.crashes + 1, isLast ? 2 : 0) })
+        Object.assign(job, { excused: job.excused + 1, crashes: job.crashes + 1 })
       } else Object.assign(job, { excused: 0, crashes: isLast ? 0 : job.crashes + 1, isDying: isLast })
       this.#waitAgain(job)
     }
