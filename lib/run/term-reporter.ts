@@ -55,6 +55,7 @@ export class TermReporter {
   #hasLoaded = false
   /** Whether the program has run, or has got callers despite its health. */
   #hasStarted = false
+  #isLoggedAsUnhealthy = false
   /** The latest result of each check; null before its first. */
   #ports: Ports | null
   #health: Health | null
@@ -152,7 +153,9 @@ export class TermReporter {
     const isUnhealthy = !isRunning && (this.#hasStarted || isLoopbackOnly)
     const hasFailingStatus = isUnhealthy && health?.hasFailingStatus === true
     const problem = ports?.problem ?? health?.problem ?? ''
-    const event = isUnhealthy === last.isUnhealthy ? undefined : this.#logHealth(isUnhealthy, problem)
+    // A 429 shows no recovery.
+    const isNews = isUnhealthy !== this.#isLoggedAsUnhealthy && (isUnhealthy || health?.isRateLimited !== true)
+    const event = isNews ? this.#logHealth(isUnhealthy, problem) : undefined
     this.#set({
       state: isRunning ? 'running' : 'starting',
       problem,
@@ -171,10 +174,18 @@ export class TermReporter {
   #logHealth (isUnhealthy: boolean, problem: string): string {
     const { log } = this.#reporting
     const { name } = this.#record
+    this.#isLoggedAsUnhealthy = isUnhealthy
     const message = isUnhealthy ? `The program is unhealthy on ${name}. ${problem}` : `The program recovered on ${name}`
     if (isUnhealthy) log.write('warn', message, { event: 'program-unhealthy' })
     else log.write('info', message, { event: 'program-healthy' })
     return message
+  }
+
+  /** No other machine takes callers meanwhile, so a load balancer that avoided this one would serve nobody. */
+  #keepsCallers (): boolean {
+    const { state, holdsCallers } = this.#record
+    const isAnswering = this.#health?.hasFailingStatus === true && this.#ports?.problem === null
+    return state === 'starting' && !holdsCallers && isAnswering
   }
 
   #onStable (): void {
@@ -190,9 +201,9 @@ export class TermReporter {
     const events = event === undefined ? last.events : withEvent(last.events, { at: Date.now(), text: event })
     this.#record = { ...last, ...changes, events }
     const text = JSON.stringify(this.#record)
+    own.keepsCallers = this.#keepsCallers()
     if (text === JSON.stringify(last)) return
     own.isRunning = this.#record.state === 'running'
-    own.isTolerated = this.#record.state === 'starting' && this.#health?.isTolerated === true
     if (!isKnownToRun(this.#record)) this.#stableTimer?.cancel()
     else if (!isKnownToRun(last)) this.#stableTimer = timers.setTimer(() => { this.#onStable() }, STABLE_MS)
     this.#written = db.put(programKeys.term, text, UTF8).then(() => true, () => false)

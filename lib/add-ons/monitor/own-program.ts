@@ -6,8 +6,8 @@ export interface OwnProgram {
   exits: number
   /** Whether the program runs here, and passes its checks. */
   isRunning: boolean
-  /** Whether the program is to have callers although it is unhealthy, since another machine would probably be too. */
-  isTolerated?: boolean
+  /** Whether the program is to have callers although it is unhealthy, because it still answers. */
+  keepsCallers?: boolean
   /** The end of this machine's latest term that was lost, and so could not record that through the fence. */
   lostTerm: Told | null
   /** Only with `--forward`: whether this machine's latest callers could not connect to the running program. */

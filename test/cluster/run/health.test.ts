@@ -55,11 +55,11 @@ test('callers wait for the first passed check, and a failing one shows everywher
 
   await request(host.port, '/sick')
   t.equal((await statusWhen(host.machine, ({ program }) => program?.state === 'unhealthy')).health, 'bad')
-  t.same(await signsOf(host), ['unhealthy', false, '0', 'active, unhealthy'])
+  t.same(await signsOf(host), ['unhealthy', true, '0', 'active, unhealthy'])
   t.equal(await request(host.port), 'db1 release 1')
   const start = await host.machine.steer('start')
   t.equal(start.code, 1)
-  t.match(start.text, /^The program does not serve its callers\. The program is unhealthy on db1\. Its health check fails \(status 500\)/)
+  t.match(start.text, /^The program does not pass its checks\. The program is unhealthy on db1\. Its health check fails \(status 500\)/)
 
   await request(host.port, '/well')
   const { events } = await statusWhen(host.machine, ({ health }) => health === 'good')

@@ -82,7 +82,7 @@ async function play ({ seconds, answer, hangSeconds = 60, freezeAt, restartAt }:
     const own: OwnProgram = { exits: 0, isRunning: false, lostTerm: null }
     async function put (_key: unknown, text: unknown): Promise<void> {
       stored = String(text)
-      history.records.push({ ...parseTerm(stored), at: now(), isActive: own.isRunning || own.isTolerated === true })
+      history.records.push({ ...parseTerm(stored), at: now(), isActive: own.isRunning || own.keepsCallers === true })
     }
     async function ask (): Promise<Answer> {
       history.checks.push(now())
@@ -131,6 +131,8 @@ test('a dependency that is down everywhere costs one switchover and one hold in 
   t.same(history.records.filter(({ at, awaitsRecovery }) => at > 2 * MINUTE + 3 && !awaitsRecovery), [], 'the status stays bad')
   const { isUnhealthy, problem, isActive } = recordAt(history, 5 * MINUTE)
   t.same([isUnhealthy, isActive], [true, true], 'a load balancer finds the successor too')
+  const unrouted = history.records.filter(({ state, holdsCallers, isActive }) => isActive !== (['starting', 'running'].includes(state) && !holdsCallers))
+  t.same(unrouted, [], 'a load balancer sends callers whenever the forwarded ports do')
   t.match(problem, /^Its health check fails \(status 503\), as it did before this start.* after 10 min/)
   t.ok(history.checks.length < 81 * MINUTE + 250, 'only held callers make the checks frequent')
 })
@@ -215,6 +217,12 @@ test('a 429 is no pass: it ends neither a start nor a run of failures, and makes
   t.same(endsIn(between), ['stopped in minute 5'])
   const successor = await play({ seconds: 9 * MINUTE, answer: ({ at, sinceStart }) => sinceStart < 10 ? 200 : at > 90 && at < 300 ? 429 : 503 })
   t.same(endsIn(successor), ['stopped in minute 1'])
+})
+
+test('only a pass is a recovery', { timeout }, async t => {
+  const history = await play({ seconds: 130, answer: ({ at }) => at < 10 || at > 100 ? 200 : at < 30 ? 503 : 429 })
+  const recoveriesAt = (at: number): number => recordAt(history, at).events.filter(({ text }) => text.includes('recovered')).length
+  t.same([99, 130].map(recoveriesAt), [0, 1])
 })
 
 test('a freeze of the machine is no hang, and --hang-timeout off ends nothing', { timeout }, async t => {
