@@ -45,8 +45,8 @@ export class RangeRead {
 export class ReadTracker {
   /** The hashes of the keys of point reads. */
   readonly hashes = new Set<number>()
-  /** A second hash of each such key, with which `includes()` rules out a collision. */
-  readonly #checks: number[] = []
+  /** Each such hash, followed by a second hash of the same key, with which `includes()` rules out a collision. */
+  readonly #hashPairs: number[] = []
   readonly #ranges: RangeRead[] = []
 
   get size (): number {
@@ -55,13 +55,21 @@ export class ReadTracker {
 
   onKey (key: Uint8Array): void {
     const { size } = this.hashes
-    if (this.hashes.add(readHash(key)).size > size) this.#checks.push(checkOf(key))
+    const hash = readHash(key)
+    if (this.hashes.add(hash).size > size) this.#hashPairs.push(hash | 0, checkOf(key))
   }
 
   /** Whether this key was read, by itself or within a range. */
   includes (key: Uint8Array): boolean {
-    if (this.hashes.has(readHash(key)) && this.#checks.includes(checkOf(key))) return true
+    if (this.hashes.has(readHash(key)) && this.#hasBothHashes(key)) return true
     return this.#ranges.some(({ read: [from, to] }) => compareBytes(from, key) <= 0 && compareBytes(key, to) < 0)
+  }
+
+  /** Both must belong to one key: among many reads, each hash by itself soon has a match. */
+  #hasBothHashes (key: Uint8Array): boolean {
+    const [pairs, hash] = [this.#hashPairs, readHash(key) | 0]
+    for (let i = 0; i < pairs.length; i += 2) if (pairs[i] === hash) return pairs[i + 1] === checkOf(key)
+    return false
   }
 
   /** A hook for reads of a key's TTL. For the read set, `onKey()` suffices. */

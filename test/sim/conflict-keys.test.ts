@@ -132,3 +132,14 @@ test('conflict keys: a write that the node no longer has in memory is not named'
   }, { timeoutMs: 5000 })))
   t.deepEqual([code, key], ['LEVEL_CONFLICT', undefined])
 })
+
+test('conflict keys: a key is not named whose two hashes are those of two keys that were read', { timeout }, async t => {
+  const { cluster, on, sleep } = await distantCallers('node', 1, 10_000)
+  // The written key has the read hash of the first key, and the second hash of the other.
+  const [read, written] = [['!a!16p4sda', '!a!wkzteaa'], '!b!qnyoj7']
+  const { code, key } = await cluster.until(errorOf(on.transaction(async tx => {
+    await Promise.all([tx.getMany(read), addOne(tx)])
+    await (tx.attempt === 1 ? cluster.machine('a').db.put(written, '1') : sleep(1000))
+  }, { timeoutMs: 500 })))
+  t.deepEqual([code, key], ['LEVEL_CONFLICT', undefined])
+})

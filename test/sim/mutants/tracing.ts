@@ -15,7 +15,7 @@ export const tracingMutants: readonly Mutant[] = [
   {
     name: 'tracing: a key is named that only has the hash of one that was read',
     file: 'lib/database/read-tracker.ts',
-    find: ' && this.#checks.includes(checkOf(key))',
+    find: ' && this.#hasBothHashes(key)',
     replace: '',
     test: KEYS
   },
