@@ -9,6 +9,7 @@ import { codes } from '../../base/errors.ts'
 import { mergeWatcher } from '../../base/merge-watcher.ts'
 import type { Call, TransactionOptions } from '../../replicator/transactions/call.ts'
 import { DEADLINE_SHARE } from '../../replicator/transactions/call.ts'
+import { withoutConflictKey } from '../../replicator/transactions/conflict-key.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { callLineOf } from './call-line.ts'
 import type { Storage } from './storage.ts'
@@ -160,9 +161,10 @@ async function commit (batch: readonly Submitted[]): Promise<void> {
     const { code, outcome } = (error ?? {}) as Partial<ReplicatorError>
     const isRefusal = (thrown.has(error) || outcome === 'aborted') && !outageCodes.has(code)
     if (batch.length === 1 || !isRefusal) {
+      const shared = batch.length === 1 ? error : withoutConflictKey(error)
       for (const submitted of batch) {
-        mergeWatcher()?.onFailed(error, submitted)
-        submitted.result.reject(error)
+        mergeWatcher()?.onFailed(shared, submitted)
+        submitted.result.reject(shared)
       }
       return
     }

@@ -51,3 +51,11 @@ export function nameConflict (error: unknown, db: object, key: Uint8Array | unde
   if (!isText) return Object.assign(error, { key: new Uint8Array(key) })
   return Object.assign(error, { key: text }, keyDescribers.get(db)?.describe(text))
 }
+
+/** For a transaction that several callers share: its key may lie in the reads of only one of them. */
+export function withoutConflictKey (error: unknown): unknown {
+  if (!(error instanceof ReplicatorError) || error.code !== codes.conflict || error.key === undefined) return error
+  const copy = new ReplicatorError(codes.conflict, error.message, { outcome: 'aborted' })
+  named.add(copy)
+  return copy
+}

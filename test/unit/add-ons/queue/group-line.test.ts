@@ -1,5 +1,7 @@
 /** One process's adds without `tx` to one group commit in their order, each with its own error and timeout. */
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { once } from 'node:events'
+import { inspect } from 'node:util'
 import test from 'tape'
 import { z } from 'zod'
 import { queue } from '../../../../lib/add-ons/queue/index.ts'
@@ -97,4 +99,23 @@ test('in an outage each add fails at its own deadline, and a later one outlasts 
   t.deepEqual(await until(Promise.all(early)), Array(4).fill(['LEVEL_TIMEOUT', 10]))
   for (const other of others) other.start()
   t.equal((await until(late))[0], 'resolved')
+})
+
+test("the conflict of adds that share a transaction names no other add's job", { timeout }, async (t) => {
+  const { a, b, until } = await simulatedClients()
+  const jobs = queue(a.replicator, 'jobs')
+  const transaction = a.replicator.transaction.bind(a.replicator)
+  let count = 0
+  // Another node takes one id during the first attempt of the shared transaction, and the second attempt times out.
+  a.replicator.transaction = ((fn: (tx: unknown) => unknown, options: object) => {
+    const isShared = ++count === 2
+    return transaction(async tx => {
+      const result = await fn(tx)
+      if (isShared) await (tx.attempt === 1 ? queue(b.replicator, 'jobs').add(0, { id: 'private' }) : once(tx.signal, 'abort'))
+      return result
+    }, options)
+  }) as never
+  const adds = ['first', 'private', 'other'].map(id => jobs.add(1, { id, group }).catch(error => error))
+  const [, , error] = await until(Promise.all(adds))
+  t.deepEqual([error.code, error.outcome, inspect(error).includes('private')], ['LEVEL_CONFLICT', 'aborted', false])
 })
