@@ -1,5 +1,7 @@
 /** Publishes the calls of tables. See "Tracing" in `docs/reference/stats.md`. */
 import { CallChannel, CallMeter } from '../../base/tracing.ts'
+import { PRIMARY } from './definitions.ts'
+import type { TableStorage } from './storage.ts'
 
 interface Rule {
   /** Whether the first argument names an index. */
@@ -41,7 +43,9 @@ type WithRules<Table> = {
 const channel = new CallChannel('table')
 
 /** Wraps the methods of the class. Without a subscriber, a wrapper only calls its method. */
-export function traceCalls<Table> (prototype: Table & WithRules<Table>, nameOf: (table: Table) => string): void {
+export function traceCalls<Table> (
+  prototype: Table & WithRules<Table>, storageOf: (table: Table) => TableStorage
+): void {
   const methods = prototype as unknown as Record<Operation | 'iterate', (this: Table, ...args: unknown[]) => any>
   for (const [operation, { hasIndex, rowsOf }] of Object.entries(rules) as Array<[Operation, Rule]>) {
     const method = methods[operation]
@@ -49,23 +53,23 @@ export function traceCalls<Table> (prototype: Table & WithRules<Table>, nameOf: 
       if (!channel.hasSubscribers) return method.apply(this, args)
       const meter = new CallMeter()
       const call = (): Promise<unknown> => meter.run(() => method.apply(this, args))
-      return publish(nameOf(this), operation, hasIndex && args[0], meter, call, rowsOf)
+      return publish(storageOf(this), operation, hasIndex && args[0], meter, call, rowsOf)
     }
   }
   const { iterate } = methods
   methods.iterate = function (...args) {
     const rows: AsyncGenerator<unknown> = iterate.apply(this, args)
-    return channel.hasSubscribers ? publishIteration(nameOf(this), args[0], rows) : rows
+    return channel.hasSubscribers ? publishIteration(storageOf(this), args[0], rows) : rows
   }
 }
 
 function publish (
-  table: string, operation: string, given: unknown, meter: CallMeter, call: () => Promise<unknown>,
+  storage: TableStorage, operation: string, given: unknown, meter: CallMeter, call: () => Promise<unknown>,
   rowsOf: Rule['rowsOf']
 ): Promise<unknown> {
-  // Any other first argument is a mistake, and may be a key.
-  const index = typeof given === 'string' ? given : undefined
-  const context = { table, operation, index, examined: 0, returned: 0, attempts: 0, waitedMs: 0 }
+  // Any other first argument is a mistake, and may be a key or a value.
+  const index = isIndexOf(storage, given) ? given : undefined
+  const context = { table: storage.path, operation, index, examined: 0, returned: 0, attempts: 0, waitedMs: 0 }
   return channel.publish(context, call, result => {
     meter.end()
     context.returned = result === undefined ? 0 : rowsOf(result)
@@ -76,14 +80,19 @@ function publish (
   })
 }
 
+function isIndexOf ({ declared, lastDefinitions }: TableStorage, given: unknown): boolean {
+  const isGiven = ({ name }: { readonly name: string }): boolean => name === given
+  return given === PRIMARY || declared.indexes.some(isGiven) || lastDefinitions?.indexes.some(isGiven) === true
+}
+
 /** Publishes a whole iteration as one call. The body of the caller's loop runs outside its meter. */
 async function * publishIteration (
-  table: string, index: unknown, rows: AsyncGenerator<unknown>
+  storage: TableStorage, index: unknown, rows: AsyncGenerator<unknown>
 ): AsyncGenerator<unknown> {
   const meter = new CallMeter()
   const ended = Promise.withResolvers<number>()
   // The caller gets the error from the iteration.
-  publish(table, 'iterate', index, meter, () => ended.promise, Number).catch(() => {})
+  publish(storage, 'iterate', index, meter, () => ended.promise, Number).catch(() => {})
   let count = 0
   try {
     while (true) {

@@ -84,7 +84,9 @@ for (const place of ['node', 'client'] as const) {
       ['putMany - 3 3 1', () => issues.putMany(times(3, i => ({ ...issueOf(2000 + i), state: 'new' })))],
       ['updateMany byState 3 1 1', () => issues.updateMany('byState', { eq: ['new'] }, row => { row.isFirst = row.votes === 2000 || undefined })],
       ['delMany byState 3 2 1', () => issues.delMany('byState', { eq: ['new'], filter: row => row.votes > 2000 })],
-      ['iterate byNothing 0 0 0 TypeError', () => errorCode(Array.fromAsync(issues.iterate('byNothing' as never)))],
+      // The caller has left out the index.
+      ['iterate - 0 0 0 TypeError', () => errorCode(Array.fromAsync(issues.iterate('private-1' as never)))],
+      ['getBy - 0 0 0 TypeError', () => errorCode(issues.getBy('private-slug-3' as never, undefined as never))],
       ['ready - 0 0 1', () => issues.ready()]
     ]
     for (const [expected, call] of cases) {
