@@ -1,4 +1,5 @@
 /** A database adapter for Better Auth, with one table for each model. See examples/better-auth/README.md. */
+import { tryGetCurrentAuthEndpointContext } from '@better-auth/core/context'
 import { createAdapterFactory } from 'better-auth/adapters'
 import { getAuthTables } from 'better-auth/db'
 import { table } from 'quorum-level/table'
@@ -69,7 +70,7 @@ function compare (a = null, b = null) {
 }
 
 /** The methods of an adapter. They run in the transaction `outer`, if there is one. */
-function methodsOf (db, open, outer, { getFieldName }) {
+function methodsOf (db, open, outer, { getFieldName, options }) {
   async function * select ({ model, where = [] }, tx = outer) {
     const { rows, indexes } = (await open()).get(model)
     const [index, queries] = plan(indexes, where)
@@ -98,7 +99,8 @@ function methodsOf (db, open, outer, { getFieldName }) {
   return {
     async create ({ model, data }) {
       const { rows } = (await open()).get(model)
-      const id = data.id ?? await db.increment(`better-auth-last-id/${model}`)
+      const isSerial = options.advanced?.database?.generateId === 'serial'
+      const id = data.id ?? (isSerial ? await db.increment(`better-auth-last-id/${model}`) : crypto.randomUUID())
       return await rows.insert({ ...data, id }, { tx: outer })
     },
     async findMany ({ sortBy, offset = 0, limit, ...query }) {
@@ -120,6 +122,20 @@ function methodsOf (db, open, outer, { getFieldName }) {
   }
 }
 
+/** Runs a transaction. Each attempt begins with the same response, or a failed sign-up would keep its session cookie. */
+function transact (db, fn) {
+  const { responseHeaders = new Headers(), context = {} } = tryGetCurrentAuthEndpointContext() ?? {}
+  const [cookies, newSession] = [responseHeaders.getSetCookie(), context.newSession]
+  return db.transaction(tx => {
+    if (tx.attempt > 1) {
+      responseHeaders.delete('set-cookie')
+      for (const cookie of cookies) responseHeaders.append('set-cookie', cookie)
+      context.newSession = newSession
+    }
+    return fn(tx)
+  })
+}
+
 /**
  * For the option `database` of `betterAuth()`.
  * @param {import('quorum-level').ClientOrReplicator} db
@@ -133,7 +149,7 @@ export const quorumLevelAdapter = db => options => {
     opening = undefined
     throw error
   }))
-  const transaction = fn => open().then(() => db.transaction(tx => fn(adapterIn(tx))))
+  const transaction = fn => open().then(() => transact(db, tx => fn(adapterIn(tx))))
   const adapterIn = tx => createAdapterFactory({
     config: { adapterId: 'quorum-level', supportsDates: false, supportsArrays: true, transaction: !tx && transaction },
     adapter: helpers => methodsOf(db, open, tx, helpers)

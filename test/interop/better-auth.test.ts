@@ -136,3 +136,26 @@ test('concurrent calls take an address once, consume a token once, and lose no i
   const hits = await Promise.all(adapters.map(adapter => adapter.incrementOne(hit)))
   t.deepEqual(hits.map(({ count }) => count).sort(), [1, 2, 3, 4])
 })
+
+test('the loser of two sign-ups with one address gets no cookie', { timeout }, async t => {
+  const { r, authOn } = await start(t)
+  // Both sign-ups have found the address free before either commits.
+  const bothHaveRead = Promise.withResolvers<void>()
+  let count = 0
+  const before = async (): Promise<void> => {
+    if (++count === 2) bothHaveRead.resolve()
+    await bothHaveRead.promise
+  }
+  const { api } = await authOn(r, { session: { cookieCache: { enabled: true } }, databaseHooks: { user: { create: { before } } } })
+  const responses = await Promise.all([1, 2].map(() => api.signUpEmail({ body: ann, asResponse: true })))
+  t.deepEqual(responses.map(({ status, headers }) => [status, headers.getSetCookie().length]).sort(), [[200, 2], [422, 0]])
+})
+
+test('a session finds its user with each kind of id', { timeout }, async t => {
+  for (const generateId of [false, 'serial', 'uuid']) {
+    const { r, authOn } = await start(t)
+    const { api } = await authOn(r, { advanced: { database: { generateId } } })
+    const headers = cookieOf(await api.signUpEmail({ body: ann, asResponse: true }))
+    t.equal((await api.getSession({ headers }))?.user.email, ann.email, `generateId: ${generateId}`)
+  }
+})
