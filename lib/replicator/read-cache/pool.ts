@@ -15,6 +15,8 @@ const FILTER_BITS_PER_MISS = 32
 /** The memory of one cache, or of several. It evicts by the CLOCK algorithm. */
 export class CachePool {
   readonly bytesMax: number
+  /** The heap of the entries that running counts have collected, and may yet add. */
+  collectedBytes = 0
   readonly #itemsMax: number
   readonly #items: Item[] = []
   readonly #missed: HashFilter

@@ -22,10 +22,12 @@ import { WrittenKeys } from './written-keys.ts'
 
 /** A longer result must miss twice, since it may be a piece of one long scan. */
 const FIRST_MISS_ENTRIES_MAX = 64
-/** One load may fill this share of the pool. */
+/** One load may fill this share of the pool. All running counts together may hold as much beside it. */
 const LOAD_SHARE_MAX = 1 / 4
 /** The keys of a larger count are not kept, since they become spans in one step. */
-const COUNTED_MAX = 2 ** 16
+const COUNTED_BYTES_MAX = 2 ** 16 * ENTRY_OVERHEAD_BYTES
+/** One load adds its spans in one step. If its range has more gaps, later loads fill those. */
+const LOAD_SPANS_MAX = 2048
 /** classic-level wraps a larger limit. */
 const LIMIT_MAX = 2 ** 31 - 1
 
@@ -33,6 +35,12 @@ const LIMIT_MAX = 2 ** 31 - 1
 export interface KeyCounts {
   readonly all: number
   readonly excepted: number
+}
+
+/** The keys that a running count holds, and their share of the pool's `collectedBytes`. */
+interface Collected {
+  readonly entries: Entry[]
+  bytes: number
 }
 
 /** All queries here have ids as their bounds. */
@@ -95,23 +103,32 @@ export class SpanLoader {
     const mark = this.#written.mark()
     const iterator = this.#iterate(query, false)
     const progress = check(iterator)
-    const loaded: Entry[] = []
+    const collected: Collected = { entries: [], bytes: 0 }
     let excepted = 0
-    let piece: TextEntry[]
-    // Negative once it is clear that the keys will not be kept.
-    let room: number
+    let mayKeep: boolean
     try {
-      piece = await iterator.nextv(STEP_ENTRIES)
-      room = this.#admits(query, piece) ? Math.min(this.#bytesMax, COUNTED_MAX * ENTRY_OVERHEAD_BYTES) : -1
+      let piece = await iterator.nextv(STEP_ENTRIES)
+      mayKeep = this.#admits(query, piece)
       for (; piece.length > 0; piece = await iterator.nextv(STEP_ENTRIES)) {
         for (const [key] of piece) if (key.startsWith(except)) excepted++
-        if (room >= 0) room = this.#collect(loaded, piece, room)
+        mayKeep &&= this.#collectCounted(collected, piece)
       }
     } finally {
-      await iterator.close()
+      await iterator.close().finally(() => { this.#pool.collectedBytes -= collected.bytes })
     }
-    if (progress.isComplete && room >= 0) await this.#keep(query, loaded, false, mark)
+    if (progress.isComplete && mayKeep) await this.#keep(query, collected.entries, false, mark)
     return { all: progress.count, excepted }
+  }
+
+  /** Returns false if a count's next keys find no room. It then frees the earlier ones, so other counts can go on. */
+  #collectCounted (collected: Collected, piece: readonly TextEntry[]): boolean {
+    const room = Math.min(COUNTED_BYTES_MAX - collected.bytes, this.#bytesMax - this.#pool.collectedBytes)
+    const left = this.#collect(collected.entries, piece, room)
+    const added = left < 0 ? -collected.bytes : room - left
+    collected.bytes += added
+    this.#pool.collectedBytes += added
+    if (left < 0) collected.entries.length = 0
+    return left >= 0
   }
 
   #iterate (query: RangeQuery, hasValues: boolean, snapshot: object | null = null): TextIterator {
@@ -161,11 +178,12 @@ export class SpanLoader {
     const holes = this.#written.since(mark, gte, lt)
     if (holes === null) return false
     const { version } = this.#state
+    let spansLeft = LOAD_SPANS_MAX
     for (const hole of holes) {
-      this.#spans.cover({ gte, lt: hole, entries, wantsValues }, version)
+      spansLeft -= this.#spans.cover({ gte, lt: hole, entries, wantsValues }, version, spansLeft)
       gte = successorOf(hole)
     }
-    this.#spans.cover({ gte, lt, entries, wantsValues }, version)
+    this.#spans.cover({ gte, lt, entries, wantsValues }, version, spansLeft)
     return true
   }
 

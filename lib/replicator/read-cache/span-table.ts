@@ -3,18 +3,18 @@
  *
  * Invariants:
  * - Spans never overlap, so a write of a key changes at most one.
- * - Any `pool.add()` or `pool.resize()` may drop any span, so no index into `#sorted` is kept across one.
+ * - Any `pool.add()` or `pool.resize()` may drop any span, so a span enters the list before the pool.
  */
-import { countWhile } from '../../base/binary-search.ts'
 import type { RangeQuery } from '../../database/store-cache.ts'
 import type { Changes, ItemTable } from './item.ts'
 import { VALUE_LENGTH_MAX } from './item.ts'
 import { hashOfId } from './keys.ts'
 import type { CachePool } from './pool.ts'
+import { SpanList } from './span-list.ts'
 import type { Extent } from './span.ts'
 import { Entry, indexIn, isCacheableKey, sizeOf, Span } from './span.ts'
 
-/** Bounds the cost of an insertion into the sorted list. */
+/** Bounds the steps of a read over many short spans. */
 const SPANS_MAX = 2 ** 15
 /** A load makes spans of up to this size, and merges neighbours up to it. A span of twice the size is split. */
 const SPAN_ENTRIES = 128
@@ -30,15 +30,14 @@ type Visitor = (entries: readonly Entry[], from: number, to: number) => boolean
 export class SpanTable implements ItemTable {
   bytes = 0
   readonly #pool: CachePool
-  /** In the order of their keys. */
-  #sorted: Span[] = []
+  readonly #list = new SpanList()
 
   constructor (pool: CachePool) {
     this.#pool = pool
   }
 
-  get isEmpty (): boolean { return this.#sorted.length === 0 }
-  get isFull (): boolean { return this.#sorted.length >= SPANS_MAX }
+  get isEmpty (): boolean { return this.#list.size === 0 }
+  get isFull (): boolean { return this.#list.size >= SPANS_MAX }
 
   // Reads.
 
@@ -70,17 +69,16 @@ export class SpanTable implements ItemTable {
 
   /** Whether a span ends strictly between these bounds. */
   hasEndWithin (gte: string, lt: string): boolean {
-    const last = this.#sorted[this.#lastIndexBefore(lt)]
+    const last = this.#list.before(lt)
     return last !== undefined && gte < last.lt && last.lt < lt
   }
 
   /** Visits the spans of a range in its direction. Returns false at a gap, or at a span that the version cannot use. */
   #walk ({ gte, lt, reverse }: RangeQuery, version: number, visit: Visitor): boolean {
-    let at = reverse ? this.#lastIndexBefore(lt) : this.#indexOf(gte)
     // The range is known up to here.
     let edge = reverse ? lt : gte
     for (;;) {
-      const span = this.#sorted[at]
+      const span = reverse ? this.#list.before(edge) : this.#list.from(edge)
       if (span === undefined || !span.isValidAt(version)) return false
       const hasGap = reverse ? span.lt < edge : span.gte > edge
       if (hasGap) return false
@@ -92,7 +90,6 @@ export class SpanTable implements ItemTable {
       if (!visit(entries, from, to)) return true
       edge = reverse ? span.gte : span.lt
       if (reverse ? edge <= gte : edge >= lt) return true
-      at += reverse ? -1 : 1
     }
   }
 
@@ -100,13 +97,15 @@ export class SpanTable implements ItemTable {
 
   /**
    * Makes spans where there are none, and gives the others the values that they lack. `known` must be true of the store
-   * at `version`, which is the current one, and no write in flight may have announced a key within it.
+   * at `version`, which is the current one, and no write in flight may have announced a key within it. It stops
+   * after adding `spansMax` spans, and returns how many it has added.
    */
-  cover (known: Extent, version: number): void {
+  cover (known: Extent, version: number, spansMax = Infinity): number {
     const { entries, lt, wantsValues } = known
     let { gte } = known
-    while (gte < lt) {
-      const next = this.#sorted[this.#indexOf(gte)]
+    let added = 0
+    while (gte < lt && added < spansMax) {
+      const next = this.#list.from(gte)
       const from = indexIn(entries, gte)
       if (next !== undefined && next.gte <= gte) {
         gte = next.lt
@@ -118,8 +117,10 @@ export class SpanTable implements ItemTable {
       const to = endOfSpan(entries, from, gapTo)
       const end = to < gapTo ? (entries[to] as Entry).id : gapEnd
       this.#add({ gte, lt: end, entries: entries.slice(from, to), wantsValues }, version)
+      added++
       gte = end
     }
+    return added
   }
 
   /** Gives a span the values of consecutive entries that a load has read. */
@@ -138,9 +139,8 @@ export class SpanTable implements ItemTable {
 
   /** Adds a span in a gap, merged with the neighbours that it touches. */
   #add (extent: Extent, version: number): void {
-    const at = this.#indexOf(extent.gte)
-    const before = this.#sorted[at - 1]
-    const after = this.#sorted[at]
+    const before = this.#list.before(extent.gte)
+    const after = this.#list.from(extent.gte)
     let isUsed = false
     if (after?.gte === extent.lt && canMerge(after, extent)) {
       extent = merged(extent, after)
@@ -160,7 +160,7 @@ export class SpanTable implements ItemTable {
   // Writes.
 
   onWrite (changes: Changes, id: string, key: Uint8Array, value: Uint8Array | null): void {
-    const span = this.#sorted[this.#indexOf(id)]
+    const span = this.#list.from(id)
     if (span === undefined || id < span.gte) return
     if (++span.unreadWrites >= UNREAD_WRITES_MAX || !span.claim(changes)) return this.drop(span)
     const { entries } = span
@@ -184,21 +184,20 @@ export class SpanTable implements ItemTable {
 
   drop (span: Span): void {
     if (span.isDropped) return
-    this.#sorted.splice(this.#indexOf(span.gte), 1)
+    this.#list.delete(span)
     this.#pool.remove(span)
     // A write in flight may still list the span.
     span.entries = []
   }
 
   clear (): void {
-    for (const span of this.#sorted) this.#pool.remove(span)
-    this.#sorted = []
+    for (const span of this.#list.takeAll()) this.#pool.remove(span)
   }
 
   #insert (span: Span): void {
-    this.#sorted.splice(this.#indexOf(span.gte), 0, span)
+    this.#list.add(span)
     this.#pool.add(span, sizeOf(span), 1 + span.entries.length)
-    if (this.#sorted.length > SPANS_MAX) this.drop(this.#sorted[hashOfId(span.gte) % SPANS_MAX] as Span)
+    if (this.#list.size > SPANS_MAX) this.drop(this.#list.pick(hashOfId(span.gte)))
   }
 
   /** Charges a changed span to the pool, and splits it if it has grown too large. */
@@ -218,16 +217,6 @@ export class SpanTable implements ItemTable {
     this.#resize(span, sizeOf(span))
     this.#insert(upper)
     if (!upper.isDropped) this.#resize(upper, upper.bytes)
-  }
-
-  /** The index of the first span that ends after this id. */
-  #indexOf (id: string): number {
-    return countWhile(this.#sorted, span => span.lt <= id)
-  }
-
-  /** The index of the last span that begins before this id; -1 if there is none. */
-  #lastIndexBefore (id: string): number {
-    return countWhile(this.#sorted, span => span.gte < id) - 1
   }
 }
 

@@ -32,9 +32,9 @@ const spanMutants: readonly Mutant[] = [
   inModel('a merge shows a write early', 'span-table', 'if (span.awaits !== null) return false', ''),
   // The pool may drop any span.
   inModel(
-    'a split keeps an index across an eviction', 'span-table',
-    'this.#resize(span, sizeOf(span))\n    this.#insert(upper)',
-    'const at = this.#indexOf(middle)\n    this.#resize(span, sizeOf(span))\n    this.#pool.add(upper, sizeOf(upper))\n    this.#sorted.splice(at, 0, upper)'
+    'a span enters the pool before the list', 'span-table',
+    'this.#list.add(span)\n    this.#pool.add(span, sizeOf(span), 1 + span.entries.length)',
+    'this.#pool.add(span, sizeOf(span), 1 + span.entries.length)\n    this.#list.add(span)'
   ),
   // The read beyond a bound.
   inModel('the span beyond a bound includes the next key', 'span-loader', 'copyId(next.slice(0, KEY_LENGTH_MAX))', 'successorOf(next)'),
@@ -57,6 +57,20 @@ const spanMutants: readonly Mutant[] = [
     find: 'query.byteLimit === undefined ? await this.#getRows(entries, query) : undefined',
     replace: 'await this.#getRows(entries, query)',
     test: SPANS
+  },
+  {
+    name: 'read cache: one load fills any number of gaps',
+    file: `${FOLDER}/span-table.ts`,
+    find: ' && added < spansMax',
+    replace: '',
+    test: SPANS
+  },
+  {
+    name: 'read cache: each running count collects a quarter of the pool',
+    file: `${FOLDER}/span-loader.ts`,
+    find: 'this.#bytesMax - this.#pool.collectedBytes',
+    replace: 'this.#bytesMax - collected.bytes',
+    test: 'test/unit/replicator/read-cache/memory.test.ts'
   }
 ]
 

@@ -4,6 +4,7 @@ import vm from 'node:vm'
 import test from 'tape'
 import type { Test } from 'tape'
 import { table } from '../../../../lib/add-ons/table/index.ts'
+import { itemsOf, listNode, watchIterators } from './lists.ts'
 import { oneNode, puts, times } from './support.ts'
 
 const timeout = 120_000
@@ -95,6 +96,17 @@ for (const rows of [0, 1, 3]) {
     t.ok(held < 1.2 * bytes, `it reports ${bytes >> 10} KiB, and holds ${held >> 10} KiB`)
   })
 }
+
+test('read cache: concurrent counts share one limit for the keys that they collect', { timeout }, async t => {
+  const { lists } = await listNode(t, itemsOf(8000, 1), { cacheBytes: 3 * cacheBytes })
+  const before = heapBytes()
+  const counts = times(40, () => lists.count('primary'))
+  await Promise.race(counts)
+  const grown = heapBytes() - before
+  t.ok(grown < 3 * cacheBytes, `the heap grew by ${(grown / 2 ** 20).toFixed(1)} MiB`)
+  t.deepEqual([...new Set(await Promise.all(counts))], [8000])
+  await watchIterators(t).assertHits('another count', () => lists.count('byList', { eq: [0] }))
+})
 
 test('read cache: iterate() still holds only a few large rows at a time', { timeout }, async t => {
   const { replicator } = await oneNode(t, { cacheBytes })

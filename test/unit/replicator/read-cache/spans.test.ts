@@ -60,6 +60,18 @@ test('spans: a long count reads each key once, and then none', { timeout }, asyn
   t.equal(await lists.count('byList', { eq: [0], gte: 100, limit: 300 }), 300)
 })
 
+test('spans: a count fills the gaps between thousands of short spans in several loads', { timeout }, async t => {
+  const { lists } = await listNode(t, itemsOf(2500, 2500))
+  const { assertHits, during } = watchIterators(t)
+  await Promise.all(times(2500, list => lists.count('byList', { eq: [list] })))
+  const counts = new Set()
+  const count = async () => counts.add(await lists.count('byList'))
+  await during(count, 2)
+  t.ok((await during(count)).entries >= 2500, 'the first load that was kept has left gaps')
+  await assertHits('the count', count)
+  t.deepEqual([...counts], [2500])
+})
+
 test('spans: a write that overtakes a load is not lost', { timeout }, async t => {
   const { replicator, lists } = await listNode(t, itemsOf(30, 1))
   const { overtakeNext } = watchIterators(t)
