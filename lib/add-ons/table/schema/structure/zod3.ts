@@ -11,7 +11,7 @@ export function readZod3 (schema: any, lazyDepth = 0): Part {
   const def = schema._def
   const read = (inner: unknown): Part => readZod3(inner, lazyDepth)
   switch (def.typeName) {
-    case 'ZodString': return sequence([scalar('string'), ...def.checks.flatMap((check: any) => readCheck(check, schema))])
+    case 'ZodString': return sequence([scalar('string'), ...def.checks.flatMap(readCheck.bind(null, schema))])
     case 'ZodNumber': return scalar('number')
     case 'ZodBoolean': return scalar('boolean')
     case 'ZodDate': return DATE
@@ -41,7 +41,7 @@ function withEffect (inner: Part, effect: any): Part {
   return sequence(effect.type === 'preprocess' ? [conversion, inner] : [inner, conversion])
 }
 
-function readCheck (check: any, schema: any): Part[] {
+function readCheck (schema: any, check: any): Part[] {
   switch (check.kind) {
     case 'datetime': {
       // In zod 3.25, `precision: 0` makes the seconds optional, unless another check requires them.
