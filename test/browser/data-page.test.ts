@@ -199,6 +199,7 @@ inChromium('odd data, mistakes, conflicts and a read-only token, behind a proxy 
   await shows('Nothing was changed. Refresh')
   t.deepEqual([(await notes.get(17))?.count, await field('count').inputValue()], [5, '2'], 'a conflict loses neither side')
   await press('Refresh')
+  await confirm('Discard')
   await eventually(async () => await field('count').inputValue() === '5')
   await enter('count', '6')
   await shows('schema has not checked')

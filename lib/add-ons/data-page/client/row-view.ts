@@ -8,7 +8,7 @@ import { box, button, confirmed, element, fill, form, heading, labelled, note, s
 import type { Draft, Editor, FieldRules } from './editor.ts'
 import { fieldEditor, jsonEditor } from './editor.ts'
 import { roundedAgainst } from './rounded-against.ts'
-import { protectEdit } from './unsaved-edit.ts'
+import { mayLeave, protectEdit } from './unsaved-edit.ts'
 import type { View } from './view.ts'
 import { rowAddress, searchAddress, titleOf } from './view.ts'
 
@@ -27,6 +27,9 @@ export async function rowView (view: View, table: ListedTable): Promise<Content>
   const fixed = new Set([...table.key ?? [], ...described.filter(({ readOnly }) => readOnly).map(({ name }) => name)])
   const put = (draft: Draft): Promise<void> =>
     save(view, table, { type: 'put', ...shown, ...fieldsOf(draft, stored), keepTtl: true })
+  const refresh = async (): Promise<void> => {
+    if (await mayLeave()) await view.show()
+  }
   const remove = async (): Promise<void> => {
     if (!await confirmed(`Delete ${name} from ${titleOf(table)}?`, 'Delete', note('This cannot be undone.'))) return
     await write({ type: 'del', ...shown })
@@ -34,7 +37,7 @@ export async function rowView (view: View, table: ListedTable): Promise<Content>
   }
   return [
     heading(breadcrumb(view, table, end.key),
-      button('Refresh', view.show), view.canWrite && button('Delete row', remove, 'danger')),
+      button('Refresh', refresh), view.canWrite && button('Delete row', remove, 'danger')),
     end.row === null && note('The stored value is no JSON object. Saving a row replaces it.', 'card fair'),
     view.canWrite
       ? rowForm(stored, { described, isFixed: name => fixed.has(name) }, put)
