@@ -27,7 +27,7 @@ const PROBATION_MS = 2000
 /** The least time for which a failing status can be a part of the start. */
 const HOLD_MIN_MS = 5000
 /** How long a successor may have a failing status. The time doubles with each further one. */
-const PATIENCE_MIN_MS = 10 * 60_000
+export const PATIENCE_MIN_MS: number = 10 * 60_000
 const PATIENCE_MAX_MS = 4 * 3600_000
 
 export interface Health {
@@ -46,7 +46,7 @@ export interface Health {
 
 /** The part of the earlier terms that the rules depend on. */
 export interface HealthHistory {
-  /** The number of terms before this one that had a failing status. It falls to 0 once this one is stable. */
+  /** The number of terms before this one that had a failing status. Ten minutes of running reset it. */
   readonly failingTerms: number
   /** The time that the last good start needed; 0 if unknown. */
   readonly startMs: number

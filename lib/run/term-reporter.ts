@@ -8,7 +8,7 @@ import type { Replicator } from '../factory.ts'
 import type { Forwarding } from './forward/index.ts'
 import type { Ports } from './forward/port-watch.ts'
 import type { Health, HealthHistory, HealthWatch } from './health-watch.ts'
-import { watchHealth } from './health-watch.ts'
+import { PATIENCE_MIN_MS, watchHealth } from './health-watch.ts'
 import type { Log } from './log.ts'
 import type { Outcome } from './outcome.ts'
 import type { ProgramFailure } from './program-failure.ts'
@@ -49,7 +49,7 @@ export class TermReporter {
   readonly #timers: Timer[]
   #history: HealthHistory
   /** Set while the program is running, and no rate limit hides its health. */
-  #stableTimer: Timer | undefined
+  #runningTimers: Timer[] = []
   #record: TermRecord
   #hasOpened = false
   #hasLoaded = false
@@ -190,13 +190,26 @@ export class TermReporter {
 
   #onStable (): void {
     this.wasStable = true
+    this.#set({ failures: 0, exit: '' })
+  }
+
+  /** A dependency may come and go, or be noticed late. So a shorter time would move the program before its pause. */
+  #onOutageOver (): void {
     this.#history = { ...this.#history, failingTerms: 0 }
-    this.#set({ failures: 0, exit: '', failingTerms: 0 })
+    this.#set({ failingTerms: 0 })
+  }
+
+  #timeRunning (): Timer[] {
+    const { timers } = this.#reporting
+    return [
+      timers.setTimer(() => { this.#onStable() }, STABLE_MS),
+      timers.setTimer(() => { this.#onOutageOver() }, PATIENCE_MIN_MS)
+    ]
   }
 
   /** The program does not wait for this write. The fence keeps the order, and ends the term if a write fails. */
   #set (changes: Partial<TermRecord>, event?: string): void {
-    const { db, own, timers, forwarding } = this.#reporting
+    const { db, own, forwarding } = this.#reporting
     const last = this.#record
     const events = event === undefined ? last.events : withEvent(last.events, { at: Date.now(), text: event })
     this.#record = { ...last, ...changes, events }
@@ -204,8 +217,8 @@ export class TermReporter {
     own.keepsCallers = this.#keepsCallers()
     if (text === JSON.stringify(last)) return
     own.isRunning = this.#record.state === 'running'
-    if (!isKnownToRun(this.#record)) this.#stableTimer?.cancel()
-    else if (!isKnownToRun(last)) this.#stableTimer = timers.setTimer(() => { this.#onStable() }, STABLE_MS)
+    if (!isKnownToRun(this.#record)) for (const timer of this.#runningTimers) timer.cancel()
+    else if (!isKnownToRun(last)) this.#runningTimers = this.#timeRunning()
     this.#written = db.put(programKeys.term, text, UTF8).then(() => true, () => false)
     forwarding?.onRecord(this.#record, this.#written)
   }

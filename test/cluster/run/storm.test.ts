@@ -62,16 +62,23 @@ function healthRounds (t: Test, fleet: Fleet, callers: Callers): Round[] {
   const failedSince = (length: number): Call[] =>
     callers.calls.slice(length).filter(({ outcome }) => outcome !== null && outcome !== 'acknowledged')
 
-  /** After an earlier failing status, the next move waits for ten minutes, unless the program has run for one. */
-  async function stableHost (): Promise<Host> {
-    await statusWhen(monitor, ({ program }) => program?.state === 'running' && program.failures === 0)
-    return await fleet.heal()
-  }
-  /** Resolves once the program has been stopped for its status, and another machine has it in this state. */
+  let isPaused = false
+  /**
+   * Resolves once the program has been stopped for its status, and another machine has it in this state. After the first
+   * such move, the next would wait for ten minutes, so an operator orders it.
+   */
   async function failOn (failing: readonly Host[], from: Host, state: string): Promise<void> {
     const supervisor = fleet.supervisorOf(from)
     const { length } = supervisor.events('program-ended')
     setHealth(failing, 503)
+    if (isPaused) {
+      await statusWhen(monitor, ({ program }) => program?.state === 'unhealthy')
+      const order = fleet.steer('switchover', from)
+      await statusWhen(monitor, ({ program }) => program?.state === state && program.machine !== from.name)
+      await order.kill()
+      return
+    }
+    isPaused = true
     await supervisor.until(() => supervisor.events('program-ended').length > length)
     await statusWhen(monitor, ({ program }) => program?.state === state && program.machine !== from.name)
   }
@@ -92,7 +99,7 @@ function healthRounds (t: Test, fleet: Fleet, callers: Callers): Round[] {
 
   return [
     ['a dependency is down for all', async () => {
-      const host = await stableHost()
+      const host = await fleet.heal()
       const { length } = callers.calls
       await failOn(hosts, host, 'unhealthy')
       await staysServed('the successor', 'bad')
@@ -101,7 +108,7 @@ function healthRounds (t: Test, fleet: Fleet, callers: Callers): Round[] {
       t.equal(new Set(failed.map(({ caller }) => caller)).size, failed.length, `no caller has lost two calls: ${JSON.stringify(failed.slice(0, 8))}`)
     }],
     ['a dependency is down for one', async () => {
-      const host = await stableHost()
+      const host = await fleet.heal()
       await failOn([host], host, 'running')
       setHealth([host], 200)
     }],
@@ -215,7 +222,7 @@ async function storm (t: Test, program: RealProgram, seed: number, hasHealthChec
     t.ok((hasWritten ? ['1,1'] : ['0,0', '1,0', '1,1']).includes(found.join()), `${id}: exit ${await exited}, starts and writes ${found.join()}`)
   }
   const endings = endingsIn(fleet).map(message => message.includes('(status 503). It was asked to stop') ? 'a dependency' : message)
-  t.same(endings, hasHealthCheck ? ['a dependency', 'a dependency'] : [], 'the program has had no other failure')
+  t.same(endings, hasHealthCheck ? ['a dependency'] : [], 'the program has had no other failure')
 }
 
 for (const seed of searchSeeds(2, 2)) {

@@ -138,18 +138,25 @@ test('a dependency that is down everywhere costs one switchover and one hold in 
 })
 
 test('a successor holds its callers as long as the last good start, and a late pass is no good start', { timeout }, async t => {
-  const isDown = (at: number): boolean => (at > 100 && at < 500) || at > 700
-  const history = await play({ seconds: 1000, answer: ({ at, sinceStart }) => sinceStart < 20 || isDown(at) ? 503 : 200 })
+  const isDown = (at: number): boolean => (at > 100 && at < 500) || at > 1200
+  const history = await play({ seconds: 1500, answer: ({ at, sinceStart }) => sinceStart < 20 || isDown(at) ? 503 : 200 })
   t.same(holdsIn(history), [20, 20, 20])
-  t.same(endsIn(history), ['stopped in minute 2', 'stopped in minute 12'], 'a minute of running has reset the pause')
+  t.same(endsIn(history), ['stopped in minute 2', 'stopped in minute 21'], 'ten minutes of running have reset the pause')
   t.same([499, 502].map(at => recordAt(history, at).awaitsRecovery), [true, false])
 })
 
 test('a dependency that is down for one machine moves the program once', { timeout }, async t => {
   const history = await play({ seconds: 20 * MINUTE, answer: ({ at, machine }) => at > 100 && machine === 'db1' ? 503 : 200 })
   t.same(endsIn(history), ['stopped in minute 2'])
-  const { name, state, failingTerms, failures } = recordAt(history, 230)
-  t.same([name, state, failingTerms, failures], ['db2', 'running', 0, 0])
+  const { name, state, failures } = recordAt(history, 230)
+  t.same([name, state, failures, recordAt(history, 770).failingTerms], ['db2', 'running', 0, 0])
+})
+
+test('a dependency that comes and goes, or is noticed late, moves the program once in ten minutes', { timeout }, async t => {
+  for (const isUp of [({ at }: Moment) => at % 180 < 90, ({ sinceStart }: Moment) => sinceStart < 90]) {
+    const history = await play({ seconds: 12 * MINUTE, answer: moment => isUp(moment) ? 200 : 503 })
+    t.same(endsIn(history), ['stopped in minute 2'])
+  }
 })
 
 test('a successor that passes only at first gets the long pause too', { timeout }, async t => {
