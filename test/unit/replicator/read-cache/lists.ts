@@ -82,17 +82,27 @@ export interface StoreReads {
   entries: number
 }
 
-/** Watches the iterators of classic-level, until the test ends. */
+/** Watches the iterators of classic-level until the test ends, but not those that a node's timers open on its own keys. */
 export function watchIterators (t: Test) {
   const { prototype } = createRequire(import.meta.url)('classic-level/iterator.js').Iterator
   const { _nextv, _close } = prototype
+  const level: any = ClassicLevel.prototype
+  const { _iterator } = level
+  const ofNodes = new WeakSet<object>()
+  level._iterator = function (options: any) {
+    const iterator = _iterator.call(this, options)
+    if ((options.gte ?? options.gt)?.[0] === 0xff) ofNodes.add(iterator)
+    return iterator
+  }
+  defer(t, () => { level._iterator = _iterator })
   let reads: StoreReads = { iterators: 0, entries: 0 }
   let overtaking: (() => Promise<unknown>) | undefined
   prototype._close = function () {
-    reads.iterators++
+    if (!ofNodes.has(this)) reads.iterators++
     return _close.call(this)
   }
   prototype._nextv = async function (...args: unknown[]) {
+    if (ofNodes.has(this)) return await _nextv.apply(this, args)
     const overtake = overtaking
     overtaking = undefined
     const entries = await _nextv.apply(this, args)
