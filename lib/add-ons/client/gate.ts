@@ -12,6 +12,7 @@ const noStore: StoreGate = {
   lookUp: () => null,
   lookUpRange: () => null,
   waitForKeys: () => null,
+  waitForHashes: () => null,
   waitForRange: () => null,
   waitToClear: () => null,
   onStoreOpening: nothing,

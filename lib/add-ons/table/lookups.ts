@@ -53,11 +53,11 @@ export class Lookups {
     if (storage.handle.isClient) {
       if (!storage.isOpen('rows') || limit * this.#rowLength > LOOKUP_LENGTH) return undefined
       const found = await storage.handle.lookup?.({ gte, lt, reverse, size: limit, first: '', prefix: '' })
-      return found && this.#relative('rows', { entries: found.entries, isCut: false, hasPassed: false })
+      return found && this.#relative({ entries: found.entries, isCut: false, hasPassed: false })
     }
     const byteLimit = isPage ? undefined : ONE_READ
     const result = await this.#cacheOf('rows')?.read({ gte, lt, reverse, limit, byteLimit, test: IS_ROW })
-    return result && this.#relative('rows', result)
+    return result && this.#relative(result)
   }
 
   /** Notes the rows that an iterator has read, so that a client does not keep asking for more than a lookup holds. */
@@ -65,6 +65,9 @@ export class Lookups {
     if (!this.#storage.handle.isClient || entries.length === 0) return
     this.#rowLength = entries.reduce((sum, entry) => sum + lengthOfEntry(entry), 0) / entries.length
   }
+
+  /** The length of the prefix that the keys of `entries()` keep, since most are never looked at. */
+  get entryOffset (): number { return this.#prefixes.meta.length }
 
   /** A range of an index, with the definitions and the rows. `hasPassed` says that all entries match their rows. */
   async entries (index: Index, query: TableQuery, isPage: boolean): Promise<CachedRows | undefined> {
@@ -77,15 +80,14 @@ export class Lookups {
       // A lookup's rows share one string, which any match keeps alive, so use it only if they probably fit.
       if (!storage.isOpen('meta') || (!isPage && limit > storage.fittingRows)) return undefined
       const found = await storage.handle.lookup?.({ gte, lt, reverse, size: limit, first, prefix })
-      return found && this.#relative('meta', { isCut: false, hasPassed: false, ...found })
+      return found && { isCut: false, hasPassed: false, ...found }
     }
     const matcher = new EntryMatcher(index)
     const passes = (entry: string, key: string, text: string | undefined): boolean =>
       rowOfEntry(matcher, entry.slice(meta.length), key, text) !== undefined
     const byteLimit = isPage ? undefined : ONE_READ
     const test = { name: first, passes }
-    const result = await this.#cacheOf('meta')?.readRows({ gte, lt, reverse, limit, first, prefix, byteLimit, test })
-    return result && this.#relative('meta', result)
+    return await this.#cacheOf('meta')?.readRows({ gte, lt, reverse, limit, first, prefix, byteLimit, test })
   }
 
   /**
@@ -115,8 +117,8 @@ export class Lookups {
     return { gte: prefix + gte, lt: lt === undefined ? rangeOf(prefix).lt : prefix + lt }
   }
 
-  #relative<Result extends { readonly entries: TextEntry[] }> (space: Space, result: Result): Result {
-    withoutPrefix(result.entries, this.#prefixes[space])
+  #relative (result: CachedEntries): CachedEntries {
+    withoutPrefix(result.entries, this.#prefixes.rows)
     return result
   }
 }

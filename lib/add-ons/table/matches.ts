@@ -5,19 +5,23 @@ import type { EntryMatcher } from './row-entries.ts'
 
 /** A row that matches the index entry which led to it. */
 export class Match {
-  /** The index entry's key, without the index's prefix. */
-  readonly position: string
   readonly key: string
   readonly text: string
+  readonly #entry: string
+  readonly #prefixLength: number
   #row: Row | undefined
 
   /** Without `row`, the text must be known to be a JSON object. It is then parsed only if the row is used. */
-  constructor (position: string, key: string, text: string, row?: Row) {
-    this.position = position
+  constructor (entry: string, prefixLength: number, key: string, text: string, row?: Row) {
+    this.#entry = entry
+    this.#prefixLength = prefixLength
     this.key = key
     this.text = text
     this.#row = row
   }
+
+  /** The index entry's key, without the index's prefix. */
+  get position (): string { return this.#entry.slice(this.#prefixLength) }
 
   get row (): Row { return (this.#row ??= JSON.parse(this.text) as Row) }
 }

@@ -11,7 +11,7 @@ import type {
 } from '../../database/store-cache.ts'
 import type { Join } from './joins.ts'
 import { allPass, Joins } from './joins.ts'
-import { boundsOf, idOf, isTooLong, keyOfId, KEYS_MAX } from './keys.ts'
+import { boundsOf, idOf, isTooLong, KEYS_MAX } from './keys.ts'
 import type { Pacer } from './pacer.ts'
 import type { SpanLoader } from './span-loader.ts'
 import type { SpanTable } from './span-table.ts'
@@ -121,7 +121,7 @@ export class SpanReads implements CachedRanges {
 
   #waitForRows (items: Join): Promise<void> | null {
     const { gate } = this.#state.host
-    return gate.passes ? null : gate.waitForKeys(items.map(({ id }) => keyOfId(id)))
+    return gate.passes ? null : gate.waitForHashes(items.map(({ logHash }) => logHash))
   }
 
   /** Whether a read shows just what the store holds. The database hides overdue keys, and adds unapplied writes. */
@@ -164,7 +164,10 @@ export class SpanReads implements CachedRanges {
 /** The characters of all keys and values; infinite if a value is unknown. */
 function lengthOf (entries: readonly Entry[]): number {
   let length = 0
-  for (const { key, value } of entries) length += key.length + (value?.length ?? Infinity)
+  for (const { textLength } of entries) {
+    if (textLength < 0) return Infinity
+    length += textLength
+  }
   return length
 }
 

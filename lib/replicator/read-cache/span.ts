@@ -7,7 +7,7 @@ import type { CachedValue } from './values.ts'
 /** The heap of a span besides its entries and the characters of its bounds. Its array may have unused slots. */
 const SPAN_OVERHEAD_BYTES = 384
 /** The heap of an entry besides its characters. That includes its `row`, which it keeps even if that is dropped. */
-export const ENTRY_OVERHEAD_BYTES = 256
+export const ENTRY_OVERHEAD_BYTES = 272
 
 /** One key of a span. A write replaces the entry, so its value never changes once it is known. */
 export class Entry {
@@ -15,6 +15,8 @@ export class Entry {
   readonly key: string
   /** Undefined if the value was not read, is too long, or is not UTF-8. */
   value: string | undefined = undefined
+  /** The characters of the key and the value; -1 while the value is unknown. It spares a read of both strings. */
+  textLength = -1
   bytes: number
   /** The item that the value last pointed to, and the number of the prefix under which it did. See `Joins`. */
   row: CachedValue | null = null
@@ -35,6 +37,7 @@ export class Entry {
     if (this.value !== undefined || value === undefined) return
     if (value.length > VALUE_LENGTH_MAX || !isLossless(value)) return
     this.value = value
+    this.textLength = this.key.length + value.length
     this.bytes += heapBytesOf(value)
   }
 }

@@ -1,11 +1,12 @@
+import { hashKey } from '../../core/model/operations.ts'
 import type { Data, Format } from '../../database/private-api.ts'
 import type { Changes, ItemTable } from './item.ts'
 import { heapBytesOf, isLossless, Item, LOADING, VALUE_LENGTH_MAX } from './item.ts'
-import { copyId, idOf } from './keys.ts'
+import { copyId, idOf, keyOfId } from './keys.ts'
 import type { CachePool } from './pool.ts'
 
 /** The heap that a value takes besides its characters and those of its key. */
-const OVERHEAD_BYTES = 208
+const OVERHEAD_BYTES = 216
 /** V8 rehashes a `Map` in one step, which for a million items can outlast a lease. So the items are spread. */
 const SHARDS = 64
 
@@ -17,12 +18,16 @@ export class CachedValue extends Item {
   text: string | undefined = undefined
   /** The encoding that turns `text` into the stored bytes. */
   encoding: 'utf8' | 'latin1' = 'utf8'
+  #logHash: number | undefined = undefined
 
   constructor (table: ItemTable, since: number, id: string, hash: number) {
     super(table, since)
     this.id = id
     this.hash = hash
   }
+
+  /** The hash under which the log finds the pending writes of this key. */
+  get logHash (): number { return (this.#logHash ??= hashKey(keyOfId(this.id))) }
 
   /** Returns the value as classic-level would: bytes are a `Buffer` that shares no memory. */
   read (format: Format | undefined): Data | undefined {

@@ -15,7 +15,7 @@ const spanMutants: readonly Mutant[] = [
   inModel('a span leaves out a loaded key that it cannot hold', 'span-loader', 'if (!isCacheableKey(key)) return -1', 'if (!isCacheableKey(key)) continue'),
   inModel('a span leaves out a written key that it cannot hold', 'span-table', 'if (!isCacheableKey(text)) return this.drop(span)', 'if (!isCacheableKey(text)) return'),
   inModel('a read steps over a gap between spans', 'span-table', 'if (hasGap) return false', ''),
-  inModel('an entry without its value is returned', 'span-reads', 'value?.length ?? Infinity', 'value?.length ?? 0'),
+  inModel('an entry without its value is returned', 'span-reads', 'if (textLength < 0) return Infinity', ''),
   inModel('a count includes the excepted keys', 'span-table', 'count -= Math.max(0,', 'count -= Math.min(0,'),
   // Only a complete read is kept.
   inModel('a read that stopped early is kept', 'span-loader', 'progress.isComplete && entries.length === progress.count', 'entries.length === progress.count'),
@@ -99,7 +99,7 @@ export const readCacheMutants: readonly Mutant[] = [
   {
     name: "read cache: a page ignores its rows' pending writes",
     file: `${FOLDER}/span-reads.ts`,
-    find: 'gate.passes ? null : gate.waitForKeys(items.map(({ id }) => keyOfId(id)))',
+    find: 'gate.passes ? null : gate.waitForHashes(items.map(({ logHash }) => logHash))',
     replace: 'null',
     test: NODES
   },

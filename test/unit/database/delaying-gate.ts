@@ -1,4 +1,5 @@
 import { compareBytes } from '../../../lib/base/bytes.ts'
+import { hashKey } from '../../../lib/core/model/operations.ts'
 import { codes, ReplicatorError } from '../../../lib/base/errors.ts'
 import type { Gate } from '../../../lib/database/gate.ts'
 import type { ByteRange } from '../../../lib/store/keys.ts'
@@ -99,6 +100,10 @@ export class DelayingGate implements Gate {
 
   waitForKeys (keys: readonly Uint8Array[]): Promise<void> | null {
     return this.#wait((other) => keys.some((key) => compareBytes(key, other) === 0))
+  }
+
+  waitForHashes (hashes: readonly number[]): Promise<void> | null {
+    return this.#wait((key) => hashes.includes(hashKey(key)))
   }
 
   waitForRange ({ gte, gt, lte, lt }: ByteRange): Promise<void> | null {
