@@ -1,6 +1,6 @@
 /** A member of the scenario `full-cache`. It reads lists and changes rows, and watches its lease meanwhile. */
 import { randomInt } from 'node:crypto'
-import { monitorEventLoopDelay } from 'node:perf_hooks'
+import { monitorEventLoopDelay, PerformanceObserver } from 'node:perf_hooks'
 import { setTimeout as delay } from 'node:timers/promises'
 import { table } from '../../../lib/add-ons/table/index.ts'
 import type { MemberConfig } from './level-shop.ts'
@@ -13,6 +13,8 @@ export interface Watched {
   /** The number of times that the lease was found expired, or a member missing. */
   lapses: number
   pauseMs: number
+  /** The longest pause for the garbage collector. A longer `pauseMs` has another cause, such as the machine. */
+  collectionMs: number
   cacheMegabytes: number
 }
 
@@ -57,11 +59,15 @@ const methods = {
   },
 
   async watch (lists: number, ms: number): Promise<Watched> {
-    const watched = { lists: 0, writes: 0, lapses: 0 }
+    const watched = { lists: 0, writes: 0, lapses: 0, collectionMs: 0 }
     const pauses = monitorEventLoopDelay({ resolution: watchMs })
     const end = performance.now() + ms
     let wasWell = true
     pauses.enable()
+    const collections = new PerformanceObserver(list => {
+      for (const { duration } of list.getEntries()) watched.collectionMs = Math.max(watched.collectionMs, duration)
+    })
+    collections.observe({ entryTypes: ['gc'] })
     // After a pause, timers run before sockets, so this sees the lease before any message renews it.
     const timer = setInterval(() => {
       const { lease, live } = member.stats()
@@ -81,6 +87,7 @@ const methods = {
       }
     })).finally(() => { clearInterval(timer) })
     pauses.disable()
+    collections.disconnect()
     return { ...watched, pauseMs: pauses.max / 1e6, cacheMegabytes: member.stats().cache!.bytes / 1e6 }
   }
 }

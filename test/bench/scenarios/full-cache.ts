@@ -41,6 +41,7 @@ export const fullCache: Scenario = {
     { key: 'writes', title: 'writes', digits: 0 },
     { key: 'cacheMegabytes', title: 'cache MB', digits: 0 },
     { key: 'pauseMs', title: 'longest pause, ms', digits: 0, range: true },
+    { key: 'collectionMs', title: 'longest collection, ms', digits: 0, range: true },
     { key: 'lapses', title: 'lapses', digits: 0, range: true }
   ],
   measure
