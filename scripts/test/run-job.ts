@@ -85,7 +85,7 @@ interface Run {
 }
 
 /** The value of `TEST_RECORDED`, which makes `--ci` run what catches the planted bugs. */
-function recordedIn ({ files, narrowed = [] }: Job): string {
+export function recordedIn ({ files, narrowed = [] }: Job): string {
   const entryOf = (file: string): Recorded => ({ ...recordedOf(file), ...!narrowed.includes(file) && { titles: undefined } })
   return JSON.stringify(Object.fromEntries(files.map(file => [file, entryOf(file)])))
 }
