@@ -5,6 +5,7 @@ import type { PointApi } from '../../database/point-reads.ts'
 import type { Data, PrivateLevel, PrivateOptions, PrivateRangeOptions } from '../../database/private-api.ts'
 import { StatusProbe } from '../../database/read-errors.ts'
 import type { ByteRange } from '../../store/keys.ts'
+import { dropHandleOnClose } from './native-handles.ts'
 
 export type Entry = [key: Data, value: Data]
 /** A value as LevelDB's files have it; undefined for an absent key. */
@@ -112,7 +113,12 @@ export class NativeStore {
         const lookup = lookupOf(name)
         return [name, (...args: unknown[]): unknown => lookup().apply(root, args)]
       })) as unknown as Methods
-    this.call = bound(name => properties.original(name))
+    const call = bound(name => properties.original(name))
+    this.call = {
+      ...call,
+      _iterator: options => dropHandleOnClose(call._iterator(options)),
+      _snapshot: options => dropHandleOnClose(call._snapshot(options))
+    }
     this.raw = bound(name => () => Reflect.get(this.#base, name))
   }
 

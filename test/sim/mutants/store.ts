@@ -23,6 +23,13 @@ export const storeMutants: readonly Mutant[] = [
     test: 'test/unit/node/image-log.test.ts'
   },
   {
+    name: 'store: a closed iterator keeps its native handle',
+    file: 'lib/replicator/split-keys/native-handles.ts',
+    find: 'fields[handle] = null',
+    replace: '',
+    test: 'test/unit/replicator/native-handles.test.ts'
+  },
+  {
     name: "store: deleted split keys count towards an iterator's limit",
     file: 'lib/replicator/split-keys/filtered-iterator.ts',
     find: ', limit: -1',
