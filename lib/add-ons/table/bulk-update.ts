@@ -1,4 +1,5 @@
 /** What `updateMany()` does with the rows that `bulk.ts` finds: it updates them, and collects the refusals. */
+import type { Environment } from '../../base/env.ts'
 import { codes } from '../../base/errors.ts'
 import type { Transaction } from '../../replicator/transactions/transaction.ts'
 import { LISTED_MAX } from './backfill.ts'
@@ -7,6 +8,8 @@ import type { Declaration } from './definitions.ts'
 import type { RowWrite } from './entry-plan.ts'
 import { describeKey, TableError } from './errors.ts'
 import type { Index, Row } from './keys.ts'
+import { paced } from './paced.ts'
+import type { TableStorage } from './storage.ts'
 import type { RefusedRow } from './types.ts'
 import type { Rewrite, RowCondition, RowWriter } from './writer.ts'
 
@@ -16,11 +19,14 @@ const refusals = new Set<unknown>([codes.condition, codes.invalidRow, codes.tooL
 export class BulkUpdate implements PieceUpdater {
   readonly #declared: Declaration
   readonly #writer: RowWriter
+  readonly #env: Environment
   readonly #rewrite: Rewrite
+  /** Only for pieces. In a caller's transaction, a function that waits would let later calls pass. */
+  readonly #pacedRewrite: Rewrite
   readonly #refused: RefusedRow[] = []
   #refusedCount = 0
 
-  constructor (declared: Declaration, writer: RowWriter, rewrite: Rewrite) {
+  constructor ({ declared, handle: { env } }: TableStorage, writer: RowWriter, rewrite: Rewrite) {
     if (typeof rewrite.change !== 'function') {
       throw new TypeError('The third argument of updateMany() must be a function')
     }
@@ -29,13 +35,17 @@ export class BulkUpdate implements PieceUpdater {
     }
     this.#declared = declared
     this.#writer = writer
+    this.#env = env
     this.#rewrite = rewrite
+    this.#pacedRewrite = { ...rewrite, change: paced(env, rewrite.change) }
   }
 
   /** A refused update has written nothing, so the other rows of its piece can commit. */
   async write (tx: Transaction, writes: readonly RowWrite[], toClean: Index[]): Promise<WrittenPiece> {
+    const start = this.#env.now()
     const results = await Promise.allSettled(writes.map(({ key }) =>
-      this.#writer.rewrite(tx, key, this.#rewrite, {}, toClean)))
+      this.#writer.rewrite(tx, key, this.#pacedRewrite, {}, toClean)))
+    const msPerRow = (this.#env.now() - start) / writes.length
     const rows: Row[] = []
     const refused: RefusedRow[] = []
     for (const [i, result] of results.entries()) {
@@ -47,7 +57,7 @@ export class BulkUpdate implements PieceUpdater {
     }
     // The old rows and the index entries count as much again as the new rows.
     const size = rows.reduce((sum, row) => sum + 2 * JSON.stringify(row).length, 0)
-    return { count: rows.length, size, refused }
+    return { count: rows.length, size, refused, msPerRow }
   }
 
   /** Updates one row within the caller's transaction, and resolves with whether it has changed. */

@@ -23,6 +23,9 @@ const FIRST_ROWS = 64
 const PIECE_ROWS = 1024
 /** The target size of one transaction, in characters of rows and index entries. An observer can write at most 1 MiB. */
 const PIECE_SIZE = 512 * 1024
+/** The target duration of a piece's updates, as a share of its timeout, or else of the default one. */
+const PIECE_TIME_SHARE = 1 / 4
+const DEFAULT_TIMEOUT_MS = 10_000
 /** The row limit with `tx`, where all writes are held in memory. */
 const ATOMIC_ROWS_MAX = 100_000
 
@@ -45,6 +48,8 @@ export interface WrittenPiece {
   /** The approximate length of those rows and their index entries. */
   readonly size: number
   readonly refused?: readonly RefusedRow[]
+  /** The time that a row has taken on average, if that depends on the caller's function. */
+  readonly msPerRow?: number
 }
 
 export interface PieceWriter {
@@ -294,9 +299,11 @@ export class BulkWrite {
       })
       if (committed === undefined) continue
       this.#isFirst = false
-      const { piece, count, size, refused = [] } = committed
+      const { piece, count, size, refused = [], msPerRow = 0 } = committed
       for (const row of refused) writer.refuse?.(row)
-      this.#limit = Math.min(PIECE_ROWS, 2 * this.#limit, size === 0 ? Infinity : Math.ceil(count * PIECE_SIZE / size))
+      const rowsBySize = size === 0 ? Infinity : count * PIECE_SIZE / size
+      const rowsByTime = PIECE_TIME_SHARE * (this.#options.timeoutMs ?? DEFAULT_TIMEOUT_MS) / msPerRow
+      this.#limit = Math.ceil(Math.min(PIECE_ROWS, 2 * this.#limit, rowsBySize, rowsByTime))
       if (count > 0) await this.#writer.afterCommit(toClean)
       this.#advance(count)
       return { ...piece, count }

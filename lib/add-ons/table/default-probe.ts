@@ -1,4 +1,4 @@
-/** Finds a field's default by running the schema on stored rows without it. Standard Schema has no other way. */
+/** Finds a field's default by running the schema on stored rows without it, which works with any Standard Schema. */
 import { codes } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
 import { TableError } from './errors.ts'
@@ -8,6 +8,7 @@ import type { IndexShape, Row } from './keys.ts'
 import { fieldOf, isObject } from './keys.ts'
 import { foldCase, lacks } from './row-entries.ts'
 import { rowPages } from './row-pages.ts'
+import { schemasOfField } from './schema/structure/stages.ts'
 import { tryValidate } from './schema/validation.ts'
 import { withDefaults } from './schema/validator.ts'
 import type { TableStorage } from './storage.ts'
@@ -30,13 +31,20 @@ export async function assertMissingAgrees (
       }
       const sought = values.inQuery(field, term)
       if (sought !== term) throw mismatch(`queries seek that value as ${JSON.stringify(sought)}`)
-      for (const row of schema === undefined ? [] : await probeDefaults(storage, schema, index, field, signal)) {
-        const shown = fieldOf(row, field)
-        if (foldCase(index, field, shown) === foldCase(index, field, term)) continue
+      if (schema === undefined) continue
+      const rows = await probeDefaults(storage, schema, index, field, signal)
+      for (const shown of rows.length > 0 ? rows.map(row => fieldOf(row, field)) : await ownDefaults(schema, field)) {
+        if (foldCase(index, field, values.inQuery(field, shown)) === foldCase(index, field, term)) continue
         throw mismatch(`the schema's default is ${JSON.stringify(shown)}`)
       }
     }
   }
+}
+
+/** What the field's own schemas make of an absent value. This needs no row, so it also judges an empty table. */
+async function ownDefaults (schema: Schema, field: string): Promise<unknown[]> {
+  const results = await Promise.all(schemasOfField(schema, field).map(async own => await tryValidate(own, undefined)))
+  return results.flatMap(result => result.issues === undefined && result.value !== undefined ? [result.value] : [])
 }
 
 /**

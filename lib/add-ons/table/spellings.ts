@@ -15,7 +15,7 @@ import type { RowReader } from './reader.ts'
 import { foldCase } from './row-entries.ts'
 import { cached } from './schema/cached.ts'
 import type { Speller } from './schema/speller.ts'
-import { spellerOf } from './schema/speller.ts'
+import { isScalar, spellerOf } from './schema/speller.ts'
 import type { TableStorage } from './storage.ts'
 import { callsIn } from './table-calls.ts'
 import { normalTimeOf } from './times.ts'
@@ -46,7 +46,7 @@ export class Spellings {
     const spellers = this.#spellersOf(index)
     if (spellers.length === 0) return undefined
     const values = listOf(given)
-    const stored = values.map((value, i) => typeof value === 'string' ? spellers[i]?.(value) ?? value : value)
+    const stored = values.map((value, i) => isScalar(value) ? spellers[i]?.(value) ?? value : value)
     return stored.some((value, i) => !Object.is(value, values[i])) ? stored : undefined
   }
 
@@ -147,9 +147,9 @@ export class Spellings {
         const isStamp = stamps.some(stamp => `${field}.`.startsWith(`${stamp}.`))
         const spell = isStamp ? undefined : spellerOf(schema, field)
         if (spell === undefined || index === undefined) return spell
-        return text => {
-          const stored = spell(text)
-          return foldCase(index, field, stored) === foldCase(index, field, text) ? text : stored
+        return given => {
+          const stored = spell(given)
+          return foldCase(index, field, stored) === foldCase(index, field, given) ? given : stored
         }
       }) ?? []
       return spellers.some(spell => spell !== undefined) ? spellers : []

@@ -220,6 +220,13 @@ export const tableMutants: readonly Mutant[] = [
     test: 'test/unit/add-ons/table/update-many.test.ts'
   },
   {
+    name: 'table: updateMany() blocks the event loop for a whole piece',
+    file: 'lib/add-ons/table/paced.ts',
+    find: 'await nextTurnOf(env)',
+    replace: '',
+    test: 'test/unit/add-ons/table/update-many.test.ts'
+  },
+  {
     name: 'table: updateMany() hides its refused rows',
     file: 'lib/add-ons/table/bulk.ts',
     find: '      update.assertNoneRefused()\n',

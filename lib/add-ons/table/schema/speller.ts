@@ -1,5 +1,5 @@
 /**
- * Spells text as a write would store it in a field, by running the field's conversions, such as `trim()`. It runs no
+ * Spells a value as a write would store it in a field, by running the field's conversions, such as `trim()`. It runs no
  * refinement: that may be asynchronous, or may look up this very field.
  */
 import { isPromise } from '../../../base/is-promise.ts'
@@ -10,7 +10,9 @@ import type { Stage } from './structure/parts.ts'
 import type { Alternative } from './structure/stages.ts'
 import { alternativesOf } from './structure/stages.ts'
 
-export type Speller = (text: string) => string
+type Scalar = string | number
+
+export type Speller = (given: Scalar) => Scalar
 
 type Conversion = Extract<Stage, { kind: 'conversion' }>
 
@@ -24,31 +26,42 @@ export function spellerOf (schema: Schema, field: string): Speller | undefined {
   return cached(cached(spellers, schema, () => new Map()), field, (): Speller | undefined => {
     const has = (stages: Alternative, kind: Stage['kind']): boolean => stages.some(stage => stage.kind === kind)
     const alternatives = alternativesOf(schema, field).filter(each => has(each, 'type') || has(each, 'conversion'))
-    return alternatives.some(stages => has(stages, 'conversion')) ? text => spell(alternatives, text) : undefined
+    return alternatives.some(stages => has(stages, 'conversion')) ? given => spell(alternatives, given) : undefined
   })
 }
 
 /**
- * Returns `text` itself if the alternatives that accept it disagree, or if more than its spelling would change. So a
+ * Returns `given` itself if the alternatives that accept it disagree, or if more than its spelling would change. So a
  * fallback, such as `'guest'` for an unknown name, does not lead to another row.
  */
-function spell (alternatives: readonly Alternative[], text: string): string {
-  const [stored, ...others] = alternatives.map(stages => outputOf(stages, text)).filter(output => output !== undefined)
-  if (typeof stored !== 'string' || stored === text || others.some(other => other !== stored)) return text
-  return lettersOf(stored) === lettersOf(text) || isSameTime(stored, text) ? stored : text
+function spell (alternatives: readonly Alternative[], given: Scalar): Scalar {
+  const [stored, ...others] = alternatives.map(stages => outputOf(stages, given)).filter(output => output !== undefined)
+  if (!isScalar(stored) || stored === given || others.some(other => other !== stored)) return given
+  if (typeof stored === 'number' || typeof given === 'number') return `${stored}` === `${given}` ? stored : given
+  return lettersOf(stored) === lettersOf(given) || isSameTime(stored, given) ? stored : given
 }
 
-/** Undefined if a stage refuses the text. */
-function outputOf (stages: Alternative, text: string): unknown {
-  let value: unknown = text
+export function isScalar (value: unknown): value is Scalar {
+  return typeof value === 'string' || typeof value === 'number'
+}
+
+/** Undefined if a stage refuses the value. */
+function outputOf (stages: Alternative, given: Scalar): unknown {
+  let value: unknown = given
   for (const stage of stages) {
     if (stage.kind === 'conversion') value = converted(stage, value)
     else if (stage.kind === 'array') value = stage.isEnd ? [value] : onlyElementOf(value)
-    const isRefused = stage.kind === 'type' && typeof value === 'string' && !stage.accepts(value)
-    if (isRefused || value === undefined) return undefined
+    if (value === undefined || refuses(stage, value)) return undefined
   }
   const output = onlyElementOf(value)
   return output instanceof Date ? output.toJSON() : output
+}
+
+function refuses (stage: Stage, value: unknown): boolean {
+  if (typeof value === 'number') return stage.kind === 'type' && stage.keywords.type === 'string'
+  if (typeof value !== 'string') return false
+  // Unlike `test()`, `search()` keeps no state in a global expression.
+  return stage.kind === 'type' ? !stage.accepts(value) : stage.kind === 'pattern' && value.search(stage.pattern) < 0
 }
 
 function onlyElementOf (value: unknown): unknown {

@@ -1,5 +1,7 @@
 /** The index option `missing`. */
+import * as v from 'valibot'
 import { z } from 'zod'
+import * as z3 from 'zod/v3'
 import type { Table } from '../../../../lib/add-ons/table/index.ts'
 import { table } from '../../../../lib/add-ons/table/index.ts'
 import { errorCode } from '../../../support/toolkit.ts'
@@ -78,4 +80,26 @@ onBoth('missing takes only values that a query can name, for fields of the index
     [{ fields: ['at'], missing: { at: '2020-01-01T00:00:00.000Z' } }, 'resolved']
   ]
   for (const [by, outcome] of cases) t.equal(await start(by), outcome, JSON.stringify(by))
+})
+
+onBoth('the first start on an empty table judges missing as each later start does', async (t, { owner }) => {
+  const [never, stored] = ['9999-12-31T00:00:00Z', '9999-12-31T00:00:00.000Z']
+  const cases = [
+    [z, z.number().default(2), 2, 3],
+    [z, z.string().prefault('Open').transform(text => text.toLowerCase()), 'open', 'Open'],
+    [z, z.boolean().nullable().default(null), null, false],
+    [z, z.iso.datetime().default(never), stored, '2027-01-01T00:00:00.000Z'],
+    [z, z.date().or(z.iso.datetime()).pipe(z.coerce.date()).default(new Date(never)), stored, null],
+    [z3, z3.number().default(() => 2), 2, 3],
+    [v, v.optional(v.number(), 2), 2, 3]
+  ] as const
+  for (const [i, [{ object, number }, field, right, wrong]] of (cases as any).entries()) {
+    const schema = object({ id: number(), more: object({ field }) })
+    const open = (value: unknown): any =>
+      table(owner, `t${i}`, { schema, key: ['id'], indexes: { by: { fields: ['more.field'], missing: { 'more.field': value } } } } as any)
+    const outcomes = [await errorCode(open(wrong).ready()), await errorCode(open(right).ready())]
+    await open(right).insert({ id: 1, more: {} })
+    outcomes.push(await errorCode(open(right).ready()))
+    t.deepEqual([outcomes, await open(right).count('by', { eq: [right] })], [['LEVEL_TABLE_MISMATCH', 'resolved', 'resolved'], 1], `${right}`)
+  }
 })

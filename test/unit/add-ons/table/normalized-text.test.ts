@@ -57,6 +57,11 @@ onBoth('each call finds a row by the value that was written, and nothing once it
     [z, z.codec(z.string(), z.string(), { decode: toLower, encode: toLower }), 'Ann', 'ann'],
     [z, lower.refine(async () => true), 'Ann', 'ann'],
     [z, lower.transform(async text => text), 'Ann', 'ann'],
+    [z, z.email().toLowerCase().or(z.e164()), 'Ann@example.org', 'ann@example.org'],
+    [v, v.union([v.pipe(v.string(), v.digits()), valibotLower]), 'Ann', 'ann'],
+    [z, z.string().or(z.number()).transform(String), 7, '7'],
+    [z, z.number().or(z.string().transform(Number)), '7', 7],
+    [v, v.pipe(v.union([v.string(), v.number()]), v.transform(String)), 7, '7'],
     [mini, mini.lazy(() => mini.string().check(mini.toLowerCase())), 'Ann', 'ann'],
     [z3, z3.preprocess(text => String(text).trim(), z3.string().toLowerCase().brand('Id')), ' Ann', 'ann'],
     [v, v.optional(v.pipe(valibotLower, v.trim(), v.brand('Id'))), ' Ann', 'ann']
@@ -69,7 +74,7 @@ onBoth('each call finds a row by the value that was written, and nothing once it
     const row = { id: written, more: { tags: [written] } }
     await rows.upsert(written, () => row)
     t.equal((await rows.upsert(written, (old: unknown) => old)).id, stored)
-    t.deepEqual(await outcomesOf(owner, rows, written), { found: [stored], counts: [1] }, written)
+    t.deepEqual(await outcomesOf(owner, rows, written), { found: [stored], counts: [1] }, `${written}`)
 
     const deletions = (tx?: unknown) => [
       rows.del(written, { tx }), rows.delMany('primary', { eq: [written], tx }), rows.delMany('by', { eq: [written], tx })
@@ -164,6 +169,9 @@ onBoth('a value does not lead to a row that it would not have been stored as, or
     z.string().transform(text => new URL(text).href)
   ]
   for (const id of fields) t.equal(await users({ schema: z.object({ id }) }).get('ANN'), undefined)
+  await users().putMany([{ id: 7 }, { id: '7' }])
+  t.equal(await users({ schema: z.object({ id: z.number().transform(Math.abs) }) }).get(-7), undefined)
+  t.equal(await users({ schema: z.object({ id: z.number().or(z.string().transform(text => parseInt(text))) }) }).get('7up'), undefined)
   const stamped = users({ schema: z.object({ id: z.string(), etag: lower }), stamps: ['etag'], indexes: { by: ['etag'] } })
   await stamped.ready()
   await stamped.put({ id: 'a', etag: 'x' })

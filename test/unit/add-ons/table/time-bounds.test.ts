@@ -81,3 +81,25 @@ onBoth('a time that a transform turns into a Date is found and bounded in any fo
     t.equal(await rows.count(index, { gte: 'never' }), 1, 'a field with other text')
   }
 })
+
+onBoth('a Date as text is refused as a bound, also without a schema', async (t, { users }) => {
+  const rows = users({ indexes: { by: ['at'] } })
+  await rows.putMany(times.map((at, id) => ({ id, at: new Date(at) })))
+  for (const lt of [`${cutoff}`, cutoff.toUTCString()]) t.equal(await errorCode(rows.delMany('by', { lt })), 'LEVEL_INVALID_KEY')
+  t.equal(await rows.count('by', { lt: 'Tue Apr 06 was a holiday' }), 3)
+})
+
+onBoth('a day or a time without a zone is refused as a key or eq of times, and still finds such text', async (t, { owner }) => {
+  for (const written of ['2027-04-06', '2027-04-06T09:00']) {
+    for await (const [rows, index] of tablesOf(owner, z.coerce.date(), [written])) {
+      const calls = [rows.count(index, { eq: [written] }), rows.delMany(index, { eq: [written] })]
+      if (index === 'primary') calls.push(rows.get(written), rows.update(written, () => {}), rows.del(written))
+      t.deepEqual(new Set(await Promise.all(calls.map(call => errorCode(call)))), new Set(['LEVEL_INVALID_KEY']))
+      t.deepEqual([await rows.count(index, { eq: [new Date(written)] }), await rows.count(index, { prefix: '2027-04' })], [1, 1])
+    }
+  }
+  const holdingSuchText = [[z.iso.date().or(z.iso.datetime()), '2027-04-06'], [z.iso.date(), '2027-04-06'], [z.iso.datetime().or(z.string()), '2027-04-06']] as const
+  for (const [at, written] of holdingSuchText) {
+    for await (const [rows, index] of tablesOf(owner, at, [written])) t.equal(await rows.count(index, { eq: [written] }), 1)
+  }
+})

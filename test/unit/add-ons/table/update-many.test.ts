@@ -1,7 +1,9 @@
+import test from 'tape'
 import { z } from 'zod'
 import type { Table } from '../../../../lib/add-ons/table/index.ts'
+import { table } from '../../../../lib/add-ons/table/index.ts'
 import { errorCode } from '../../../support/toolkit.ts'
-import { byEmail, caught, clean, fill, ids, onBoth } from './support.ts'
+import { byEmail, caught, clean, fill, ids, onBoth, served, timeout } from './support.ts'
 
 const all = (tab: Table): Promise<any[]> => Array.fromAsync(tab.iterate('primary'))
 const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
@@ -110,6 +112,24 @@ onBoth('updateMany() lists 100 refused rows, and stops at its signal or an excep
   const thrown = await caught(tab.updateMany('primary', {}, row => { row.b = row.id === 100 ? row.no.such : true }))
   t.deepEqual([thrown.name, thrown.done, await tab.count('primary', { filter: row => row.b })], ['TypeError', 64, 64])
   t.equal(await tab.updateMany('primary', {}, row => { row.b = true }), 136, 'a repetition does the rest')
+})
+
+test('updateMany() with a slow function lets the event loop turn, and fits its batches to the timeout', { timeout }, async t => {
+  const { node } = served(t)
+  await node.ready()
+  const tab = table(node, 'users', { key: ['id'] }) as Table
+  await fill(tab, 170)
+  const [cell, done] = [new Int32Array(new SharedArrayBuffer(4)), [0]]
+  let [inTurn, mostInTurn] = [0, 0]
+  const count = await tab.updateMany('primary', { timeoutMs: 4000, onProgress: ({ rows }) => done.push(rows) }, row => {
+    if (inTurn++ === 0) setImmediate(() => { inTurn = 0 })
+    mostInTurn = Math.max(mostInTurn, inTurn)
+    Atomics.wait(cell, 0, 0, 10)
+    row.isDone = true
+  })
+  t.ok(mostInTurn <= 6, 'a turn has few calls')
+  t.ok(done.every((rows, i) => i === 0 || rows - (done[i - 1] as number) <= 100), 'a batch takes a quarter of the timeout')
+  t.deepEqual([count, await tab.count('primary', { filter: row => row.isDone })], [170, 170])
 })
 
 onBoth('later calls of a transaction wait for updateMany()', async (t, { owner, users }) => {

@@ -6,8 +6,8 @@ import type { Row } from '../../keys.ts'
 
 export type Part =
   | Stage
-  /** `field` is undefined for a name that the schema strips or refuses. */
-  | { readonly kind: 'object', readonly field: (name: string) => Part | undefined }
+  /** `field` is undefined for a name that the schema strips or refuses. `schemas` are those of the named fields. */
+  | { readonly kind: 'object', readonly field: (name: string) => Part | undefined, readonly schemas?: Row }
   | { readonly kind: 'elements', readonly element: Part }
   | { readonly kind: 'union', readonly options: readonly Part[] }
   /** Each of the parts gets the output of the one before it. */
@@ -19,6 +19,8 @@ export type Stage =
   | { readonly kind: 'type', readonly keywords: Row, readonly accepts: (text: string) => boolean }
   /** Requires text to be a day or a time. `options` are those of zod's `datetime()`. */
   | { readonly kind: 'format', readonly format: 'date' | 'date-time', readonly options: Row }
+  /** Requires text to match. */
+  | { readonly kind: 'pattern', readonly pattern: RegExp }
   /** Changes the value. `convert` gives undefined for a value that it refuses. */
   | { readonly kind: 'conversion', readonly convert: (value: any) => unknown, readonly keepsType: boolean }
   /** Supplies the value if it is missing. `above` counts the names between that value and the field. */
@@ -50,6 +52,11 @@ export function format (format: 'date' | 'date-time', options: Row = {}): Part {
   return { kind: 'format', format, options }
 }
 
+/** The stage of a check that is a regular expression; none for other checks. */
+export function patternOf (requirement: unknown): Part[] {
+  return requirement instanceof RegExp ? [{ kind: 'pattern', pattern: requirement }] : []
+}
+
 /** A conversion whose result has the type of its argument, as that of `trim()` has. */
 export function normalizer (convert: (value: any) => unknown): Part {
   return { kind: 'conversion', convert, keepsType: true }
@@ -78,5 +85,6 @@ export function array (elements: readonly Part[]): Part {
 
 /** `fields` are read on demand, since they may refer to the object. `rest` is the part of all other fields. */
 export function object (fields: Row, read: (schema: any) => Part, rest?: () => Part): Part {
-  return { kind: 'object', field: name => Object.hasOwn(fields, name) ? read(fields[name]) : rest?.() }
+  const field = (name: string): Part | undefined => Object.hasOwn(fields, name) ? read(fields[name]) : rest?.()
+  return { kind: 'object', field, schemas: fields }
 }

@@ -18,6 +18,23 @@ export function alternativesOf (schema: Schema, field: string): Alternative[] {
   return alternativesAt(cached(roots, schema, () => readRoot(schema)), field.split('.'))
 }
 
+/** The schemas that a schema names for a field, if its library keeps them as Standard Schemas. */
+export function schemasOfField (schema: Schema, field: string): Schema[] {
+  return schemasAt(cached(roots, schema, () => readRoot(schema)), field.split('.'))
+}
+
+function schemasAt (part: Part | undefined, path: readonly string[]): Schema[] {
+  const [name = '', ...rest] = path
+  switch (part?.kind) {
+    case 'union': return part.options.flatMap(option => schemasAt(option, path))
+    case 'sequence': return part.parts.flatMap(each => schemasAt(each, path))
+    case 'object':
+      if (rest.length > 0) return schemasAt(part.field(name), rest)
+      return part.schemas !== undefined && Object.hasOwn(part.schemas, name) ? [part.schemas[name] as Schema] : []
+    default: return []
+  }
+}
+
 function readRoot (schema: any): Part {
   const { vendor, jsonSchema } = schema['~standard']
   if (vendor === 'zod' && schema._zod !== undefined) return readZod(schema)
@@ -49,7 +66,7 @@ function alternativesAt (part: Part, path: readonly string[]): Alternative[] {
 
 /** The effect of a stage that gets an object around the field. Its code is not run, since it needs the whole object. */
 function aroundField (stage: Stage): Alternative[] {
-  const isKnown = stage.kind === 'format' || (stage.kind === 'type' && stage.keywords.type !== undefined)
+  const isKnown = stage.kind === 'type' ? stage.keywords.type !== undefined : ['format', 'pattern'].includes(stage.kind)
   return isKnown ? [] : [[{ kind: 'open' }]]
 }
 

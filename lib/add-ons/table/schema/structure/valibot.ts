@@ -1,8 +1,8 @@
 /** Reads the structure of a schema of valibot. */
 import type { Part } from './parts.ts'
 import {
-  array, choice, DATE, format, LAZY_DEPTH_MAX, normalizer, NOTHING, object, OPEN, scalar, sequence, transform, union,
-  UNKNOWN, withDefault
+  array, choice, DATE, format, LAZY_DEPTH_MAX, normalizer, NOTHING, object, OPEN, patternOf, scalar, sequence,
+  transform, union, UNKNOWN, withDefault
 } from './parts.ts'
 
 /** The transformations that change only the type that TypeScript infers. */
@@ -63,6 +63,7 @@ function readAction (action: any): Part[] {
   if (type === 'iso_timestamp') return [format('date-time')]
   if (type === 'iso_date') return [format('date')]
   if (type === 'to_date') return [transform(value => new Date(value)), DATE]
+  if (kind === 'validation') return patternOf(action.requirement)
   if (kind !== 'transformation' || TYPE_ONLY.has(type) || action.async === true) return []
   const convert = (value: unknown): unknown => action['~run']({ typed: true, value }, {}).value
   // As valibot's converter does, keep the type from before a `transform()`: a stored value must have that type too.

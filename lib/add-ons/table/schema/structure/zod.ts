@@ -1,8 +1,8 @@
 /** Reads the structure of a schema of zod 4 or zod/mini, from the definitions that zod documents for libraries. */
 import type { Part } from './parts.ts'
 import {
-  array, choice, DATE, format, LAZY_DEPTH_MAX, normalizer, NOTHING, object, OPEN, scalar, sequence, transform, union,
-  UNKNOWN, withDefault
+  array, choice, DATE, format, LAZY_DEPTH_MAX, normalizer, NOTHING, object, OPEN, patternOf, scalar, sequence,
+  transform, union, UNKNOWN, withDefault
 } from './parts.ts'
 
 export function readZod (schema: any, lazyDepth = 0): Part {
@@ -50,7 +50,7 @@ function readCheck ({ _zod: internals }: any): Part[] {
   if (def.format === 'datetime') return [format('date-time', def)]
   if (def.format === 'date') return [format('date')]
   // The check of a URL also trims it, and may normalize it.
-  if (def.check !== 'overwrite' && def.format !== 'url') return []
+  if (def.check !== 'overwrite' && def.format !== 'url') return patternOf(def.pattern)
   return [normalizer(value => {
     const payload = { value, issues: [] }
     internals.check(payload)
