@@ -46,7 +46,9 @@ export interface Health {
 
 /** The part of the earlier terms that the rules depend on. */
 export interface HealthHistory {
-  /** The number of terms before this one that had a failing status. Ten minutes of running reset it. */
+  /** Whether a check has failed before this term, and no program has run since. */
+  readonly awaitsRecovery: boolean
+  /** The number of terms before this one that ended with a failing status. Ten minutes of running reset it. */
   readonly failingTerms: number
   /** The time that the last good start needed; 0 if unknown. */
   readonly startMs: number
@@ -104,7 +106,9 @@ export async function watchHealth (watch: HealthWatch, done: AbortSignal): Promi
     failures.silentMs = hasAnswered ? 0 : failures.silentMs + failedMs
     const earlier = history()
     const patienceMs = Math.max(hangMs, patienceAfter(earlier))
-    const isTolerated = isToBeTolerated(answer, earlier) && (!isHolding || clock.ms >= holdAfter(earlier))
+    // After a recovery, a failing status may well be a long start, such as that of a new release.
+    const holdMs = earlier.awaitsRecovery || answer === TOO_MANY_REQUESTS ? holdAfter(earlier) : hangMs
+    const isTolerated = isToBeTolerated(answer, earlier) && (!isHolding || clock.ms >= holdMs)
     if (isTolerated) isHolding = false
     if (firstPassAt === undefined || failures.count >= FAILURES_MAX) {
       const problem = describeProblem(answer, isTolerated && earlier.failingTerms > 0 ? patienceMs : Infinity)

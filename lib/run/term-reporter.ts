@@ -66,7 +66,7 @@ export class TermReporter {
     const { forwarding, hasHealthCheck, stopMs, timers, local = [] } = reporting
     const { failures, exit, events, killedTerm, awaitsRecovery, failingTerms, startMs } = last ?? noTerm
     const inherited = { failures, exit, events, killedTerm, awaitsRecovery, failingTerms, startMs }
-    this.#history = { failingTerms, startMs }
+    this.#history = { awaitsRecovery, failingTerms, startMs }
     this.#reporting = reporting
     this.#ports = forwarding === undefined ? { problem: null, isLoopbackOnly: false } : null
     this.#health = hasHealthCheck ? null : { problem: null, isOnProbation: false }
@@ -153,6 +153,7 @@ export class TermReporter {
     const isUnhealthy = !isRunning && (this.#hasStarted || isLoopbackOnly)
     const hasFailingStatus = isUnhealthy && health?.hasFailingStatus === true
     const problem = ports?.problem ?? health?.problem ?? ''
+    const { failingTerms } = this.#history
     // A 429 shows no recovery.
     const isNews = isUnhealthy !== this.#isLoggedAsUnhealthy && (isUnhealthy || health?.isRateLimited !== true)
     const event = isNews ? this.#logHealth(isUnhealthy, problem) : undefined
@@ -165,7 +166,7 @@ export class TermReporter {
       isRateLimited: health?.isRateLimited === true,
       holdsCallers: last.holdsCallers && !isHealthy && !isTolerated,
       awaitsRecovery: !isRunning && (last.awaitsRecovery || isUnhealthy),
-      failingTerms: hasFailingStatus ? this.#history.failingTerms + 1 : last.failingTerms,
+      failingTerms: hasFailingStatus ? failingTerms + 1 : isRunning ? failingTerms : last.failingTerms,
       startMs: Math.round(health?.startMs ?? last.startMs)
     }, event)
   }

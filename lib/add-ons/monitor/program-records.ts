@@ -50,7 +50,7 @@ export interface TermRecord {
   readonly holdsCallers: boolean
   /** Whether a program was unhealthy, or was ended by a check, and none has run since, on any machine. */
   readonly awaitsRecovery: boolean
-  /** The number of terms, on any machine, whose health check had a failing status. A minute of running resets it. */
+  /** The number of terms, on any machine, that end with a failing status. Ten minutes of running reset it. */
   readonly failingTerms: number
   /** The time from the latest good start, on any machine, to its first passed health check; 0 if unknown. */
   readonly startMs: number

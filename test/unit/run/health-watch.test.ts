@@ -169,6 +169,19 @@ test("an operator's restart during the outage takes the place of the switchover"
   t.same([endsIn(history), holdsIn(history)], [[], [0, 5]])
 })
 
+test('after a recovery, a deployment that starts slowly holds its callers, but not beyond --hang-timeout', { timeout }, async t => {
+  for (const [outageEnd, ends] of [[105, []], [162, ['stopped in minute 2']]] as const) {
+    const playWithStart = (seconds: number): Promise<History> => play({
+      seconds: 8 * MINUTE,
+      restartAt: 240,
+      answer: ({ at }) => (at > 100 && at < outageEnd) || (at > 240 && at < 240 + seconds) ? 503 : 200
+    })
+    const [slow, failing] = [await playWithStart(40), await playWithStart(Infinity)]
+    t.same([endsIn(slow), holdsIn(slow).at(-1), holdsIn(failing)[ends.length + 1]], [ends, 40, 60])
+    t.equal(recordAt(slow, 300).failingTerms, ends.length, 'a term that has recovered does not count')
+  }
+})
+
 test('a path that never passes holds the callers once, and the failure has advice', { timeout }, async t => {
   for (const status of [302, 404, 500]) {
     const history = await play({ seconds: 2 * MINUTE, answer: () => status })
