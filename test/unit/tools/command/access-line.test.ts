@@ -114,6 +114,11 @@ test('LF, CRLF and CR each end a line, and its comment', { timeout }, async (t) 
   t.deepEqual(await wrongOf(cases), [])
 })
 
+test('words that sed has appended to a line with CRLF restrict its secret', { timeout }, async (t) => {
+  t.deepEqual(await read(`${hex} sublevel=a\r read-only\n${base64} read-write\r\n`), [`${hex} reads a`, `${base64} writes`])
+  t.deepEqual(await read(`${hex}\r  ${base64} read-only\r`), [`${hex} writes`, `${base64} reads`], 'an indented line')
+})
+
 test("a sublevel's name is no variable, and has no right joined to it", { timeout }, async (t) => {
   const joined = [...',;|&+'].flatMap(mark => ['read-only', 'readOnly', 'read-write', 'sublevel=b'].map(right => `a${mark}${right}`))
   const variables = ['TENANT', '{TENANT}', '(TENANT)', 'env:TENANT'].map(name => `$${name}`)
