@@ -150,8 +150,8 @@ export interface ReplicatorErrorOptions {
   transaction?: string
 }
 
-/** Marks the error of a row that was valid until a hook of the application changed it. */
-export const BY_HOOK: unique symbol = Symbol('byHook')
+/** Marks the refusal of a row that is not the caller's fault: the row is stored so, or a hook has changed it. */
+export const OWN_FAULT: unique symbol = Symbol('ownFault')
 
 /** The `transaction` of every write that was rejected before submission. */
 export const NEVER_SUBMITTED = '0:0'

@@ -1,6 +1,6 @@
 /** The HTTP status of each error code, for an application's own callers and for those of the HTTP API. */
 import type { ErrorCode } from './errors.ts'
-import { BY_HOOK, codes } from './errors.ts'
+import { codes, OWN_FAULT } from './errors.ts'
 
 /** The two statuses differ where the fault lies in the call, which a caller of the HTTP API has made itself. */
 interface Statuses {
@@ -118,8 +118,8 @@ function statusesOf (code: unknown): Statuses | undefined {
  * response.writeHead(httpStatusOf(error) ?? 500).end()
  */
 export function httpStatusOf (error: unknown): number | undefined {
-  const { code, outcome, [BY_HOOK]: isByHook } = Object(error) as Record<string | symbol, unknown>
-  const status = isByHook === true ? 500 : statusesOf(code)?.application
+  const { code, outcome, [OWN_FAULT]: isOwnFault } = Object(error) as Record<string | symbol, unknown>
+  const status = isOwnFault === true ? 500 : statusesOf(code)?.application
   return status !== undefined && status < 500 && outcome === 'unknown' ? 503 : status
 }
 

@@ -1,5 +1,5 @@
 /** Keeps a program from starting while its key or an index has times in another form, which its calls would miss. */
-import { codes } from '../../base/errors.ts'
+import { codes, OWN_FAULT } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
 import { describeKey, TableError } from './errors.ts'
 import { hasOtherTimeForm, OTHER_FORM, timeFields } from './indexed-times.ts'
@@ -61,7 +61,8 @@ function unconvertedError (storage: TableStorage, index: Index | undefined, key:
   const message = `The row ${describeKey(storage.declared, key)} of the table ${storage.name} has a time that is ` +
     `not in the form of toISOString(), so ${place} would miss it. Before ready(), convert all such rows with the ` +
     'loop in docs/table-changes.md#convert-old-times, or let the schema allow only their form'
-  return new TableError(codes.invalidRow, message, { ...index && { index: index.name }, key })
+  const error = new TableError(codes.invalidRow, message, { ...index && { index: index.name }, key })
+  return Object.assign(error, { [OWN_FAULT]: true })
 }
 
 async function findInKeys (

@@ -64,6 +64,11 @@ test("a caller's mistake is a 4xx, the application's a 500, and an outage a 503"
       if (operation.value?.name === 'spoiled') operation.value.name = 7
     })
     await users.insert({ id: 'a', name: 'Ann' })
+    async function readyAfter (stored: object, field: z.ZodType): Promise<void> {
+      const name = crypto.randomUUID()
+      await table(db, name, { key: ['id'] }).put({ id: 'a', ...stored })
+      await table(db, name, { schema: z.object({ id: z.string(), field }), key: ['id'], indexes: { by: ['field'] } } as any).ready()
+    }
     const calls: Array<[string, number, () => Promise<unknown>]> = [
       ['an invalid row', 400, () => users.insert({ id: 'b' } as any)],
       ['a key of the wrong type', 400, () => users.get(7 as any)],
@@ -72,6 +77,8 @@ test("a caller's mistake is a 4xx, the application's a 500, and an outage a 503"
       ['a key that is taken', 409, () => users.insert({ id: 'a', name: 'Ann' })],
       ['a long key', 413, () => db.put('k'.repeat(1_000_000), '')],
       ['a mismatched table', 500, () => table(db, name, { key: ['name'] }).ready()],
+      ['a stored row without an indexed default', 500, () => readyAfter({}, z.string().default('open'))],
+      ['a stored time in another form', 500, () => readyAfter({ field: '2026-01-01T09:00:00Z' }, z.iso.datetime())],
       ['a hook that throws', 500, () => users.put({ id: 'b', name: 'thrown' })],
       ['a hook that spoils a valid row', 500, () => users.put({ id: 'b', name: 'spoiled' })],
       ['the same among many rows', 500, () => users.putMany([{ id: 'b', name: 'spoiled' }])]
