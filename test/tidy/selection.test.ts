@@ -1,6 +1,6 @@
 /**
  * A plain `.ci/run` has a test of each option, flag and entry point. This check reads the text of the tests that it runs,
- * so it shows that a name is used there, and not how well.
+ * so it shows that a name is used there, but not how well, or with which call or command.
  */
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path/posix'
@@ -22,9 +22,14 @@ const catalogs = ['test/unit/base/option-rule.test.ts', 'test/support/whole-api.
 /** The options that `listen()` passes on to Node.js. */
 const ofNode = ['backlog', 'exclusive', 'ipv6Only', 'readableAll', 'reusePort', 'writableAll']
 
-/** The text of a file, without the tests that a plain run skips. */
+/** The text of a file without its comments. */
+function codeOf (file: string): string {
+  return readFileSync(file, 'utf8').replace(/^\s*(?:\/\/|\/?\*).*| \/\/ .*/gm, '')
+}
+
+/** The code of a file, without the tests that a plain run skips. */
 function runningTextOf (file: string): string {
-  const text = readFileSync(file, 'utf8')
+  const text = codeOf(file)
   if (isInQuickTier(file) || !isNarrowedInCi(file)) return text
   const { titles = [] } = recordedOf(file)
   const isSkipped = (statement: ts.Statement): boolean => {
@@ -44,7 +49,7 @@ function selectedTexts (): Map<string, string> {
   for (const [file, text] of texts) {
     for (const path of importsIn(file, text)) {
       const isHelper = path.startsWith('test/') && !path.startsWith('test/sim/mutants/') && !catalogs.includes(path)
-      if (isHelper && !texts.has(path)) texts.set(path, readFileSync(path, 'utf8'))
+      if (isHelper && !texts.has(path)) texts.set(path, codeOf(path))
     }
   }
   return texts
