@@ -8,7 +8,7 @@ const SLICE_MS = 20
  * Wraps a function that is called for many rows at once. If those calls take long, it spreads them over turns of the
  * event loop, in their order, so that the node keeps its lease.
  */
-export function paced<Argument> (env: Environment, fn: (argument: Argument) => unknown): (argument: Argument) => unknown {
+export function paced<Argument> (env: Environment, fn: (argument: Argument) => unknown): typeof fn {
   let busyMs = 0
   let waiting = 0
   let previous: Promise<unknown> = Promise.resolve()

@@ -173,7 +173,7 @@ export const tableMutants: readonly Mutant[] = [
   {
     name: 'table: a fallback of the schema leads a lookup to another row',
     file: 'lib/add-ons/table/schema/speller.ts',
-    find: 'lettersOf(stored) === lettersOf(text)',
+    find: 'lettersOf(stored) === lettersOf(given)',
     replace: 'true',
     test: 'test/unit/add-ons/table/normalized-text.test.ts'
   },

@@ -32,7 +32,7 @@ export const toolMutants: readonly Mutant[] = [
   {
     name: 'tool: a comment in a list of secrets goes on after a CR',
     file: 'lib/tools/command/serve/access-list.ts',
-    find: '|\\r(?!\\n))',
+    find: '|\\r(?!\\n|[ \\t][^\\r\\n]*\\n))',
     replace: ')',
     test: 'test/unit/tools/command/access-line.test.ts'
   },

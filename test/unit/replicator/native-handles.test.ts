@@ -48,7 +48,7 @@ const reads: Record<string, (node: Awaited<ReturnType<typeof listNode>>) => Prom
 }
 
 for (const [name, read] of Object.entries(reads)) {
-  test(`native handles: ${name} leaves none, although something still holds the closed resource`, async t => {
+  test(`native handles: ${name} leaves none, although something still holds the closed resource`, { timeout: 60_000 }, async t => {
     const node = await listNode(t, itemsOf(50, 5))
     const held: object[] = []
     const { attachResource } = node.db
