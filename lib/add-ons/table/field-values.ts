@@ -20,8 +20,7 @@ import { takesOnlyTimes } from './schema/input-times.ts'
 import { fixedTimeKeywords, fixedTimesSchemaOf } from './schema/libraries.ts'
 import { outlineOf } from './schema/outline.ts'
 import {
-  FINER_DIGITS_REFUSAL, hasFinerDigits, hasStoredForm, normalTimeOf, periodOf, sortsAmongTimes, TIME_EXAMPLE,
-  withLength
+  FINER_DIGITS_REFUSAL, hasFinerDigits, normalTimeOf, periodOf, sortsAmongTimes, TIME_EXAMPLE, withLength
 } from './times.ts'
 
 const ZONED = /[T ]\d\d[\d:.,]* ?(?:Z|UTC|[+-]\d\d)/i
@@ -29,7 +28,6 @@ const ZONED = /[T ]\d\d[\d:.,]* ?(?:Z|UTC|[+-]\d\d)/i
 const AFTER_9999 = /^\+\d{6}-/
 const END_OF_9999 = '9999-12-31T24'
 const DAY_EXAMPLE = '2026-01-31'
-const DAY_START = /^\d{4}-\d\d-\d\d/
 /** A `Date` as `toString()` or `toUTCString()` writes it, which sorts by the name of its weekday. */
 const DATE_AS_TEXT = /^[A-Z][a-z]{2},? \w{2,3} \w{2,3} \d{4} [\d:]{8} GMT/
 
@@ -124,20 +122,10 @@ export class FieldValues {
       'value. To reach old rows of another type, use a table object without a schema')
   }
 
-  /** Like `inQuery()`, for a value that must be equal. No stored time equals a day, or a time without a zone. */
-  inEquality (name: string | undefined, given: unknown): unknown {
-    const sought = this.inQuery(name, given)
-    if (typeof sought !== 'string' || !DAY_START.test(sought) || hasStoredForm(sought)) return sought
-    const { isCalendar = false, isDay = false, types } = this.#fieldsOf().find(field => field.name === name) ?? {}
-    if (!isCalendar || isDay || types === undefined || periodOf(sought)?.hasZone !== false) return sought
-    throw invalidKey(`The field ${quoted(`${name}`)} holds times, so ${quoted(sought)} equals none: pass a Date, or ` +
-      `a time like ${TIME_EXAMPLE}. For a whole day in UTC, use 'prefix'`)
-  }
-
   /** The encoded key for these values of the key's fields, or its prefix if some are missing. */
   encodeKey (values: readonly unknown[]): string {
     const fields = this.#declared.key
-    return encodeGivenKey(fields, values.map((value, i) => this.inEquality(fields?.[i], value)))
+    return encodeGivenKey(fields, values.map((value, i) => this.inQuery(fields?.[i], value)))
   }
 
   /**

@@ -7,6 +7,7 @@ import { normalTimeOf } from '../times.ts'
 import type { Schema } from '../types.ts'
 import { cached } from './cached.ts'
 import type { Stage } from './structure/parts.ts'
+import { DATE, TO_DATE } from './structure/parts.ts'
 import type { Alternative } from './structure/stages.ts'
 import { alternativesOf } from './structure/stages.ts'
 
@@ -26,8 +27,18 @@ export function spellerOf (schema: Schema, field: string): Speller | undefined {
   return cached(cached(spellers, schema, () => new Map()), field, (): Speller | undefined => {
     const has = (stages: Alternative, kind: Stage['kind']): boolean => stages.some(stage => stage.kind === kind)
     const alternatives = alternativesOf(schema, field).filter(each => has(each, 'type') || has(each, 'conversion'))
-    return alternatives.some(stages => has(stages, 'conversion')) ? given => spell(alternatives, given) : undefined
+    return alternatives.some(converts) ? given => spell(alternatives, given) : undefined
   })
+}
+
+/** The coercion of a time with a zone does not count, since the table converts such a time by itself. */
+function converts (stages: Alternative): boolean {
+  const isZoned = (i: number): boolean => stages.slice(0, i).some(stage => stage === DATE || needsZone(stage))
+  return stages.some((stage, i) => stage.kind === 'conversion' && !(stage === TO_DATE && isZoned(i)))
+}
+
+function needsZone (stage: Stage): boolean {
+  return stage.kind === 'format' && stage.format === 'date-time' && stage.options.local !== true
 }
 
 /**
@@ -60,6 +71,7 @@ function outputOf (stages: Alternative, given: Scalar): unknown {
 function refuses (stage: Stage, value: unknown): boolean {
   if (typeof value === 'number') return stage.kind === 'type' && stage.keywords.type === 'string'
   if (typeof value !== 'string') return false
+  if (needsZone(stage)) return normalTimeOf(value) === undefined
   // Unlike `test()`, `search()` keeps no state in a global expression.
   return stage.kind === 'type' ? !stage.accepts(value) : stage.kind === 'pattern' && value.search(stage.pattern) < 0
 }
@@ -84,8 +96,8 @@ function converted (conversion: Conversion, value: unknown): unknown {
 }
 
 function isSameTime (stored: string, text: string): boolean {
-  const time = normalTimeOf(text)
-  return time !== undefined && time === normalTimeOf(stored)
+  const time = normalTimeOf(stored)
+  return time !== undefined && time === (normalTimeOf(text) ?? new Date(text).toJSON())
 }
 
 /** The letters and digits of a text, without case and accents. */

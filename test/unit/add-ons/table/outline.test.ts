@@ -134,3 +134,18 @@ onBoth('a time of zod 3 whose seconds are optional cannot be a key', async (t, {
   const rows = table(owner, 'visits', { schema: z3.object({ at }), key: ['at'] } as any)
   t.match(String(await caught(rows.ready())), /^TypeError.*remove its 'precision'/)
 })
+
+onBoth("a row is found by its stored value, whatever type valibot's transform() has given it", async (t, { owner }) => {
+  const input = v.union([v.string(), v.number()])
+  const fields = [
+    v.pipe(input, v.toDate(), v.transform(date => date.getTime())),
+    v.pipe(input, v.toDate(), v.transform(date => date.toISOString().slice(0, 10))),
+    v.pipe(input, v.transform(String), v.string(), v.transform(text => parseInt(text)))
+  ]
+  for (const [i, at] of fields.entries()) {
+    const rows: any = table(owner, `t${i}`, { schema: v.object({ at }), key: ['at'] } as any)
+    await rows.ready()
+    const row = await rows.insert({ at: '2027-04-06T09:00:00Z' })
+    t.deepEqual([await rows.get(row.at), await rows.count('primary', { gte: row.at })], [row, 1])
+  }
+})

@@ -1,4 +1,5 @@
 /** A bound on a field of times or days sorts where it seems to, or is refused. */
+import * as v from 'valibot'
 import { z } from 'zod'
 import * as z3 from 'zod/v3'
 import { table } from '../../../../lib/add-ons/table/index.ts'
@@ -89,17 +90,16 @@ onBoth('a Date as text is refused as a bound, also without a schema', async (t, 
   t.equal(await rows.count('by', { lt: 'Tue Apr 06 was a holiday' }), 3)
 })
 
-onBoth('a day or a time without a zone is refused as a key or eq of times, and still finds such text', async (t, { owner }) => {
-  for (const written of ['2027-04-06', '2027-04-06T09:00']) {
-    for await (const [rows, index] of tablesOf(owner, z.coerce.date(), [written])) {
-      const calls = [rows.count(index, { eq: [written] }), rows.delMany(index, { eq: [written] })]
-      if (index === 'primary') calls.push(rows.get(written), rows.update(written, () => {}), rows.del(written))
-      t.deepEqual(new Set(await Promise.all(calls.map(call => errorCode(call)))), new Set(['LEVEL_INVALID_KEY']))
-      t.deepEqual([await rows.count(index, { eq: [new Date(written)] }), await rows.count(index, { prefix: '2027-04' })], [1, 1])
+onBoth('a day or a time without a zone finds the row that a coercion has stored for it, and no other', async (t, { owner }) => {
+  const coerced = [[z, z.coerce.date()], [z, z.string().pipe(z.coerce.date())], [z3, z3.coerce.date()], [v, v.pipe(v.string(), v.toDate())]]
+  for (const [{ object }, at] of coerced as any) {
+    for (const written of ['2027-04-06', '2027-04-07T09:00', 'April 8, 2027']) {
+      const rows: any = table(owner, crypto.randomUUID(), { schema: object({ at }), key: ['at'], indexes: { by: ['at'] } } as any)
+      const row = await rows.insert({ at: written })
+      t.deepEqual([await rows.get(written), await rows.count('by', { eq: [written] }), await errorCode(rows.del(written))], [row, 1, 'LEVEL_INVALID_KEY'])
     }
   }
-  const holdingSuchText = [[z.iso.date().or(z.iso.datetime()), '2027-04-06'], [z.iso.date(), '2027-04-06'], [z.iso.datetime().or(z.string()), '2027-04-06']] as const
-  for (const [at, written] of holdingSuchText) {
-    for await (const [rows, index] of tablesOf(owner, at, [written])) t.equal(await rows.count(index, { eq: [written] }), 1)
+  for (const at of [z.iso.datetime(), z.iso.datetime().transform(toDate), z.date().or(z.iso.datetime()).pipe(z.coerce.date())]) {
+    for await (const [rows, index] of tablesOf(owner, at, ['2027-04-06T00:00:00Z'])) t.equal(await rows.count(index, { eq: ['2027-04-06'] }), 0)
   }
 })

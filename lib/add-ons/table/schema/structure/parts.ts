@@ -36,6 +36,8 @@ export const LAZY_DEPTH_MAX = 3
 export const OPEN: Part = { kind: 'open' }
 export const UNKNOWN: Part = { kind: 'type', keywords: {}, accepts: () => true }
 export const DATE: Part = { kind: 'type', keywords: { type: 'string', format: 'date-time' }, accepts: () => false }
+/** Coerces its value to a `Date`. */
+export const TO_DATE: Part = { kind: 'conversion', convert: value => new Date(value), keepsType: false }
 /** A schema for `null` or `undefined`, which no rule concerns. */
 export const NOTHING: Part = { kind: 'union', options: [] }
 

@@ -2,18 +2,16 @@
 import type { Part } from './parts.ts'
 import {
   array, choice, DATE, format, LAZY_DEPTH_MAX, normalizer, NOTHING, object, OPEN, patternOf, scalar, sequence,
-  transform, union, UNKNOWN, withDefault
+  TO_DATE, transform, union, UNKNOWN, withDefault
 } from './parts.ts'
 
 /** The transformations that change only the type that TypeScript infers. */
 const TYPE_ONLY = new Set(['readonly', 'brand', 'flavor', 'guard'])
+const CUSTOM = new Set(['transform', 'raw_transform'])
 const CASTS = new Set(['to_number', 'to_string', 'to_boolean', 'to_bigint', 'parse_boolean', 'parse_json'])
 
 export function readValibot (schema: any, lazyDepth = 0): Part {
-  const part = schema.pipe === undefined
-    ? readType(schema, lazyDepth)
-    : sequence(schema.pipe.flatMap((item: any) =>
-      item.kind === 'schema' ? [readValibot(item, lazyDepth)] : readAction(item)))
+  const part = schema.pipe === undefined ? readType(schema, lazyDepth) : readPipe(schema.pipe, lazyDepth)
   return schema.default === undefined && schema.fallback === undefined ? part : withDefault(part)
 }
 
@@ -30,6 +28,12 @@ export function readWrappedValibot ({ '~standard': { jsonSchema } }: any): Part 
     return UNKNOWN
   }
   return root === undefined ? UNKNOWN : readValibot(root)
+}
+
+function readPipe (items: any[], lazyDepth: number): Part {
+  const changesType = ({ kind, type }: any): boolean => kind === 'schema' || type === 'to_date' || CASTS.has(type)
+  return sequence(items.flatMap((item, i) =>
+    item.kind === 'schema' ? [readValibot(item, lazyDepth)] : readAction(item, !items.slice(1, i).some(changesType))))
 }
 
 function readType (schema: any, lazyDepth: number): Part {
@@ -58,14 +62,16 @@ function readType (schema: any, lazyDepth: number): Part {
   }
 }
 
-function readAction (action: any): Part[] {
+/** `hasInputType`: whether the value still has the type of the pipe's first schema. */
+function readAction (action: any, hasInputType: boolean): Part[] {
   const { kind, type } = action
   if (type === 'iso_timestamp') return [format('date-time')]
   if (type === 'iso_date') return [format('date')]
-  if (type === 'to_date') return [transform(value => new Date(value)), DATE]
+  if (type === 'to_date') return [TO_DATE, DATE]
   if (kind === 'validation') return patternOf(action.requirement)
   if (kind !== 'transformation' || TYPE_ONLY.has(type) || action.async === true) return []
   const convert = (value: unknown): unknown => action['~run']({ typed: true, value }, {}).value
-  // As valibot's converter does, keep the type from before a `transform()`: a stored value must have that type too.
-  return [CASTS.has(type) ? transform(convert) : normalizer(convert)]
+  // A `transform()` keeps the type of the input, because the schema must accept a stored value again.
+  const keepsType = !CASTS.has(type) && (hasInputType || !CUSTOM.has(type))
+  return [keepsType ? normalizer(convert) : transform(convert)]
 }

@@ -2,7 +2,7 @@
 import type { Part } from './parts.ts'
 import {
   array, choice, DATE, format, LAZY_DEPTH_MAX, normalizer, NOTHING, object, OPEN, patternOf, scalar, sequence,
-  transform, union, UNKNOWN, withDefault
+  TO_DATE, transform, union, UNKNOWN, withDefault
 } from './parts.ts'
 
 export function readZod (schema: any, lazyDepth = 0): Part {
@@ -17,7 +17,7 @@ function readDefinition (def: any, lazyDepth: number): Part {
   switch (def.type) {
     case 'string': case 'number': case 'boolean': return scalar(def.type)
     case 'template_literal': return scalar('string')
-    case 'date': return DATE
+    case 'date': return def.coerce === true ? sequence([TO_DATE, DATE]) : DATE
     case 'null': case 'undefined': case 'never': return NOTHING
     case 'literal': return choice(def.values)
     case 'enum': return choice(Object.values(def.entries))

@@ -1,8 +1,8 @@
 /** Reads the structure of a schema of zod 3. */
 import type { Part } from './parts.ts'
 import {
-  array, choice, DATE, format, LAZY_DEPTH_MAX, normalizer, NOTHING, object, OPEN, scalar, sequence, transform, union,
-  UNKNOWN, withDefault
+  array, choice, DATE, format, LAZY_DEPTH_MAX, normalizer, NOTHING, object, OPEN, scalar, sequence, TO_DATE, transform,
+  union, UNKNOWN, withDefault
 } from './parts.ts'
 
 const TIME_WITHOUT_SECONDS = '2026-01-31T09:30Z'
@@ -14,7 +14,7 @@ export function readZod3 (schema: any, lazyDepth = 0): Part {
     case 'ZodString': return sequence([scalar('string'), ...def.checks.flatMap(readCheck.bind(null, schema))])
     case 'ZodNumber': return scalar('number')
     case 'ZodBoolean': return scalar('boolean')
-    case 'ZodDate': return DATE
+    case 'ZodDate': return def.coerce === true ? sequence([TO_DATE, DATE]) : DATE
     case 'ZodNull': case 'ZodUndefined': case 'ZodNever': return NOTHING
     case 'ZodLiteral': return choice([def.value])
     case 'ZodEnum': case 'ZodNativeEnum': return choice(Object.values(def.values))
