@@ -4,6 +4,7 @@ import type { IndexedField } from './default-marks.ts'
 import { countRequired, exposedFields, markAt, recordedCount } from './default-marks.ts'
 import { probeDefaults } from './default-probe.ts'
 import type { Index } from './keys.ts'
+import { fieldOf } from './keys.ts'
 import { lackingKeys, lackingRowError } from './missing-defaults.ts'
 import { rowPages } from './row-pages.ts'
 import { readStoredDescription } from './schema/describe.ts'
@@ -18,6 +19,8 @@ const PAGE_ROWS = 1000
 interface Mark extends IndexedField {
   /** The mark's value before the search. */
   readonly token: string | undefined
+  /** Its value after the search; undefined if it is deleted. */
+  readonly settled: string | undefined
 }
 
 /** The search of one call of `ready()`, for a program with a schema. */
@@ -49,20 +52,39 @@ export class NewDefaults {
       .filter(({ field }) => countRequired(this.#description, field) > countRequired(before, field))
     await this.#record(stricter)
     const marks: Mark[] = []
+    const affected = new Set<Index>()
     for (const [i, each] of exposed.entries()) {
-      const token = tokens[i]
-      const isSuspect = stricter.includes(each) || (token !== undefined && await this.#mayHaveDefault(each))
-      if (isSuspect && await this.#hasScannedRows(each.index)) marks.push({ ...each, token })
+      const [token, settled] = [tokens[i], await this.#settledMarkOf(each)]
+      const isMarked = token !== undefined && token !== settled
+      const isSuspect = stricter.includes(each) || (isMarked && await this.#mayHaveDefault(each))
+      const isSearched = isSuspect && await this.#hasScannedRows(each.index)
+      if (isSearched) affected.add(each.index)
+      if ((isSearched || token === undefined) && token !== settled) marks.push({ ...each, token, settled })
     }
-    if (marks.length === 0) return
-    const affected = new Set(marks.map(({ index }) => index))
+    if (affected.size > 0) await this.#search(affected)
+    await this.#settle(marks)
+  }
+
+  async #search (indexes: ReadonlySet<Index>): Promise<void> {
+    const storage = this.#storage
     for await (const rows of rowPages(storage, PAGE_ROWS, this.#signal)) {
-      for (const index of affected) {
+      for (const index of indexes) {
         const [key] = await lackingKeys(storage.declared, index, rows)
         if (key !== undefined) throw lackingRowError(storage, index, key)
       }
     }
-    await this.#clear(marks.filter(({ token }) => token !== undefined))
+  }
+
+  /**
+   * A row may lack a field of `where` as long as its default changes nothing for the index. So that field keeps a mark,
+   * which says whether the default meets the condition. Another answer then causes a search.
+   */
+  async #settledMarkOf ({ index, field }: IndexedField): Promise<string | undefined> {
+    const { where = {} } = index
+    if (!Object.hasOwn(where, field)) return undefined
+    const completed = await probeDefaults(this.#storage, this.#schema, index, field, this.#signal)
+    if (completed.length === 0) return undefined
+    return completed.some(row => fieldOf(row, field) === where[field]) ? 'met' : 'unmet'
   }
 
   /** Records newly required fields in the definitions, so that older programs mark even their own indexes. */
@@ -99,12 +121,13 @@ export class NewDefaults {
   }
 
   /** A mark that has changed stays, because the search may have passed its row. */
-  async #clear (marks: readonly Mark[]): Promise<void> {
+  async #settle (marks: readonly Mark[]): Promise<void> {
     const storage = this.#storage
     if (marks.length === 0) return
     await unlessReadOnly(storage.transaction(async tx => {
       const tokens = await storage.read(tx, marks.map(markAt))
-      await Promise.all(marks.filter(({ token }, i) => token === tokens[i]).map(mark => storage.del(tx, markAt(mark))))
+      await Promise.all(marks.filter(({ token }, i) => token === tokens[i]).map(({ settled, ...field }) =>
+        settled === undefined ? storage.del(tx, markAt(field)) : storage.put(tx, markAt(field), settled)))
     }, { signal: this.#signal }))
   }
 }

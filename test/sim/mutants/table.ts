@@ -227,6 +227,13 @@ export const tableMutants: readonly Mutant[] = [
     test: 'test/unit/add-ons/table/update-many.test.ts'
   },
   {
+    name: 'table: a changed default of a field of where causes no search',
+    file: 'lib/add-ons/table/new-defaults.ts',
+    find: "? 'met' : 'unmet'",
+    replace: "? 'met' : 'met'",
+    test: 'test/unit/add-ons/table/default-marks.test.ts'
+  },
+  {
     name: 'table: updateMany() hides its refused rows',
     file: 'lib/add-ons/table/bulk.ts',
     find: '      update.assertNoneRefused()\n',

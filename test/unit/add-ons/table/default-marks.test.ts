@@ -43,7 +43,27 @@ onBoth('the next ready() finds a row that an old program has written during a re
     }
     await backfill(next)
     await next.ready()
-    t.deepEqual([ids(await next.find('by')).includes(99), await marksIn(db, `t${i}`)], [true, []])
+    t.deepEqual([ids(await next.find('by')).includes(99), await marksIn(db, `t${i}`)], [true, 'where' in by ? ['lacks/1/priority'] : []])
+  }
+})
+
+onBoth('ready() searches the rows once when the default of a field of where changes', async (t, { owner }) => {
+  const cases = [[3, 1, 3], [null, null, 1]] as const
+  for (const [i, [condition, harmless, harmful]] of cases.entries()) {
+    let runs = 0
+    const withDefault = (value: number | null): Table => {
+      const schema = Issue.extend({ priority: z.number().nullable().default(value) }).refine(() => ++runs)
+      return table(owner, `t${i}`, { key: ['id'], schema, indexes: { by: { fields: ['id'], where: { priority: condition } } } } as any) as Table
+    }
+    await fill(table(owner, `t${i}`, { key: ['id'] }) as Table, 200, () => ({}))
+    await withDefault(harmless).ready()
+    runs = 0
+    await withDefault(harmless).ready()
+    t.ok(runs < 200, 'a start with the same default reads only a sample')
+    t.equal(await errorCode(withDefault(harmful).ready()), 'LEVEL_INVALID_ROW')
+    await backfill(withDefault(harmful))
+    await withDefault(harmful).ready()
+    t.equal(await withDefault(harmful).count('by'), harmful === condition ? 200 : 0)
   }
 })
 
