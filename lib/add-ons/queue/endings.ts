@@ -55,9 +55,10 @@ export class EndingRules {
     const to = this.#policy.keepDoneMs === 0 ? 'deleted' : 'done'
     const ended = to === 'deleted' ? job : parseJob(key, text)
     const { watchedIds } = this.#storage
-    // If a newer job waits for this id, clear `dueKey`, so that `holdsId()` is true even for a generated id. This
-    // ending then enqueues the newer job, which would otherwise wait for the supervisor's next poll.
-    return { key, to, job: watchedIds.size > 0 && watchedIds.has(job.id) ? { ...ended, dueKey: undefined } : ended }
+    // If a newer job waits for a generated id, clear `dueKey`, so that `holdsId()` is true. This ending then enqueues
+    // the newer job, which would otherwise wait for the supervisor's next poll.
+    const isAwaited = watchedIds.size > 0 && !holdsId(job) && watchedIds.has(job.id)
+    return { key, to, job: isAwaited ? { ...ended, dueKey: undefined } : ended }
   }
 
   failure ({ key, text }: Claim, error: unknown): JobEnding {

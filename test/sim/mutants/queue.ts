@@ -24,6 +24,7 @@ export const queueMutants: readonly Mutant[] = [
   inRepeats('a revival uncovers a death that 0.7.0 has stored', 'dead-letters', 'if (previous !== undefined) draft.put(', 'if (previous === null) draft.put('),
   inRepeats('a last attempt runs beside other suspects', 'job', ' || job.attempts >= attempts)', ')'),
   inModel('a replacement loses the place of the retry', 'moves', 'return await takeOver(draft, job, successor.job,', 'return await takeOver(draft, { ...job, sequence: successor.job.sequence }, successor.job,'),
+  inModel('an awaited job loses its lateness', 'endings', ' && !holdsId(job)', ''),
   inModel('a group is late only from when its job is the first', 'moves', 'Math.max(own, latenessAt(dueKey).since ?? 0)', 'Infinity'),
   inModel('an id that keeps failing and being replaced is never late', 'moves', 'isFailing || old.attempts > 0', 'false'),
   inModel('a success leaves a death as the last fate', 'endings', 'job.hasDeaths === true', 'false'),
