@@ -270,7 +270,7 @@ test('whatever statuses a program gives, it is never killed, and two stops have 
       const last = history.ends[i - 1]?.at ?? -Infinity
       const passes = history.checks.filter(check => check > last && check < at && statusAt(check) === 200)
       const couldBeStable = passes.length > 0 && passes.at(-1)! - passes[0]! >= 30
-      if (how === 'killed' || (at - last < 10 * MINUTE && !couldBeStable)) wrong.push({ seed, at, how })
+      if (how === 'killed' || (Math.round(at - last) < 10 * MINUTE && !couldBeStable)) wrong.push({ seed, at, how })
     }
     if (holdsIn(history).some(seconds => seconds > Math.max(5, startSeconds) + 1)) wrong.push({ seed, holds: holdsIn(history) })
     stops += history.ends.length

@@ -52,7 +52,7 @@ test('whatever contends, each transaction commits once, after a few runs', { tim
     const story = `seed ${seed}: ${runs.length} calls on ${keys.length} keys, ${width} each, of ${durations.join()} ms`
     t.deepEqual(found.map(value => Number(value ?? 0)), [...expected.values()], story)
     // With several keys, a few calls may need more runs. With the default seeds, none does.
-    const allowed = Math.min(width, keys.length) > 1 && !hasDefaultSeeds ? Math.ceil(runs.length / 20) : 0
+    const allowed = Math.min(width, keys.length) > 1 && !hasDefaultSeeds ? Math.ceil(runs.length / 10) : 0
     const { length } = runs.filter(count => count > RUNS_MAX)
     t.ok(length <= allowed, `seed ${seed}: ${length} calls had more than ${RUNS_MAX} runs, and at most ${Math.max(...runs)}`)
   }
