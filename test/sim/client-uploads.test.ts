@@ -224,11 +224,12 @@ tape('a frozen client finishes its upload within the timeout, or never', { timeo
     await lines.until(sleep(1 + random.below(uploadMs / 4)))
     // Each freeze of the last kind is shorter than the timeout.
     const freezes = [[1000 + random.below(3000)], [10_000 + random.below(40_000)], [6000, 6000]][seed % 4 === 0 ? 0 : 1 + seed % 2]!
-    let isOverwritten = false
+    let [isOverwritten, wasStored] = [false, false]
     for (const ms of freezes) {
       lines.blockClients(ms)
       await lines.until(sleep(ms - 1))
       isOverwritten = lines.world.now - began > 10_000
+      wasStored = await lines.until(node.db.get('key')) === value
       if (isOverwritten) await lines.until(node.db.put('key', 'newer'))
       await lines.until(sleep(5))
     }
@@ -236,7 +237,8 @@ tape('a frozen client finishes its upload within the timeout, or never', { timeo
     t.equal(await codeOf(db.put('next', text(50_000))), 'ok', `seed ${seed}: the client continues`)
     await lines.until(sleep(30_000))
     t.ok(await lines.until(node.db.get('key')) === (isOverwritten ? 'newer' : value), `the value after freezes of ${freezes} ms`)
-    t.match(code, isOverwritten ? /^LEVEL_(TIMEOUT|CONNECTION_LOST)$/ : /^ok$/)
+    // The network may have carried the whole upload before the freezes had added up.
+    t.match(code, !isOverwritten ? /^ok$/ : wasStored ? /^(ok|LEVEL_TIMEOUT|LEVEL_CONNECTION_LOST)$/ : /^LEVEL_(TIMEOUT|CONNECTION_LOST)$/)
   }
 })
 

@@ -30,7 +30,7 @@ export const addOns: Record<string, (replicator: DatabaseReplicator<any>) => Add
         if (!hasWorked) return null
         if (closed.status === 'rejected') return `the archive is behind: ${closed.reason.message}`
         const into = new MemoryLevel()
-        await restore({ folder, into })
+        await restore({ folder, into, ttl: false })
         return (await into.getMany([...acknowledged])).includes(undefined) ? 'the archive lacks a write' : null
       }
     }

@@ -6,8 +6,8 @@ import { seededStore } from './seeded-store.ts'
 const DIALLED_MAX = 64
 /** From the last fault until all are connected: a slow lookup, the next one, and a recheck of an address. */
 const CONNECTED_MS = 90_000
-/** From then until dead addresses are given up: the next lookup, and `failAfter` attempts. */
-const GIVEN_UP_MS = 45_000
+/** From then until dead addresses are given up: the rest of a slow lookup, the next one, and `failAfter` attempts. */
+const GIVEN_UP_MS = 65_000
 
 /**
  * How nodes are told of each other. `list`: the first addresses of all founders. `hub`: the address of a.
