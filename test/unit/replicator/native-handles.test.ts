@@ -58,11 +58,11 @@ for (const [name, read] of Object.entries(reads)) {
     }
     const { handles, openOnes } = watchHandles(t)
     await read(node)
-    // A scan that the node has begun meanwhile may still be open.
-    await eventually(() => openOnes.size === 0)
+    // The node begins scans of its own at any time, so only the handles from a moment without an open one count.
+    const closed = await eventually(() => openOnes.size === 0 && [...handles])
     await nextTurn()
     collect()
-    t.equal(handles.filter(handle => handle.deref() !== undefined).length, 0, 'no handle is left')
-    t.ok(held.length > 0 && handles.length > 0, 'the read has used the store')
+    t.equal(closed.filter(handle => handle.deref() !== undefined).length, 0, 'no handle is left')
+    t.ok(held.length > 0 && closed.length > 0, 'the read has used the store')
   })
 }
