@@ -72,8 +72,7 @@ function refuses (stage: Stage, value: unknown): boolean {
   if (typeof value === 'number') return stage.kind === 'type' && stage.keywords.type === 'string'
   if (typeof value !== 'string') return false
   if (needsZone(stage)) return normalTimeOf(value) === undefined
-  // Unlike `test()`, `search()` keeps no state in a global expression.
-  return stage.kind === 'type' ? !stage.accepts(value) : stage.kind === 'pattern' && value.search(stage.pattern) < 0
+  return stage.kind === 'type' ? !stage.accepts(value) : stage.kind === 'check' && !stage.passes(value)
 }
 
 function onlyElementOf (value: unknown): unknown {

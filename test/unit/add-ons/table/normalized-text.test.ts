@@ -158,6 +158,25 @@ onBoth('a read or deletion that finds its row runs no code of the schema, and no
   t.deepEqual(runs, ['transform'])
 })
 
+onBoth('a lookup runs no code on long text that a write would not run', async (t, { users }) => {
+  const lengths: number[] = []
+  const seen = (text: string) => { lengths.push(text.length); return toLower(text) }
+  const suffixed = z.string().endsWith('n').transform(seen)
+  // zod keeps this pattern only for JSON Schema, and it takes quadratic time.
+  ;(suffixed.def.in as any).def.checks[0]._zod.def.pattern[Symbol.search] = () => t.fail('the pattern has run')
+  const schemas = [
+    z.object({ id: z.string().max(3).transform(seen) }),
+    z.object({ id: suffixed }),
+    z3.object({ id: z3.string().max(3).transform(seen) }),
+    v.object({ id: v.pipe(v.string(), v.maxLength(3), v.transform(seen)) })
+  ]
+  await users().put({ id: 'ann' })
+  for (const schema of schemas) {
+    lengths.length = 0
+    t.deepEqual([await users({ schema }).getMany(['Ann', 'A'.repeat(1000)]), [...new Set(lengths)]], [[{ id: 'ann' }, undefined], [3]])
+  }
+})
+
 onBoth('a value does not lead to a row that it would not have been stored as, or only as a fallback', async (t, { users }) => {
   await users().putMany([{ id: 'ann' }, { id: 'guest' }])
   const fields = [

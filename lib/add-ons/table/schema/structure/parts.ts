@@ -19,8 +19,8 @@ export type Stage =
   | { readonly kind: 'type', readonly keywords: Row, readonly accepts: (text: string) => boolean }
   /** Requires text to be a day or a time. `options` are those of zod's `datetime()`. */
   | { readonly kind: 'format', readonly format: 'date' | 'date-time', readonly options: Row }
-  /** Requires text to match. */
-  | { readonly kind: 'pattern', readonly pattern: RegExp }
+  /** Requires text to pass a test. */
+  | { readonly kind: 'check', readonly passes: (text: string) => boolean }
   /** Changes the value. `convert` gives undefined for a value that it refuses. */
   | { readonly kind: 'conversion', readonly convert: (value: any) => unknown, readonly keepsType: boolean }
   /** Supplies the value if it is missing. `above` counts the names between that value and the field. */
@@ -54,9 +54,19 @@ export function format (format: 'date' | 'date-time', options: Row = {}): Part {
   return { kind: 'format', format, options }
 }
 
+export function check (passes: (text: string) => boolean): Part {
+  return { kind: 'check', passes }
+}
+
 /** The stage of a check that is a regular expression; none for other checks. */
 export function patternOf (requirement: unknown): Part[] {
-  return requirement instanceof RegExp ? [{ kind: 'pattern', pattern: requirement }] : []
+  // Unlike `test()`, `search()` keeps no state in a global expression.
+  return requirement instanceof RegExp ? [check(text => text.search(requirement) >= 0)] : []
+}
+
+/** Keeps long text from the later stages, as a write does. A library may count code points, which take two units. */
+export function maxLength (length: number): Part {
+  return check(text => text.length <= 2 * length)
 }
 
 /** A conversion whose result has the type of its argument, as that of `trim()` has. */

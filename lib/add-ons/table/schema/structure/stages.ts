@@ -18,7 +18,7 @@ export function alternativesOf (schema: Schema, field: string): Alternative[] {
   return alternativesAt(cached(roots, schema, () => readRoot(schema)), field.split('.'))
 }
 
-/** The schemas that a schema names for a field, if its library keeps them as Standard Schemas. */
+/** The Standard Schemas that give a field's default. There are none with another library. */
 export function schemasOfField (schema: Schema, field: string): Schema[] {
   return schemasAt(cached(roots, schema, () => readRoot(schema)), field.split('.'))
 }
@@ -66,7 +66,7 @@ function alternativesAt (part: Part, path: readonly string[]): Alternative[] {
 
 /** The effect of a stage that gets an object around the field. Its code is not run, since it needs the whole object. */
 function aroundField (stage: Stage): Alternative[] {
-  const isKnown = stage.kind === 'type' ? stage.keywords.type !== undefined : ['format', 'pattern'].includes(stage.kind)
+  const isKnown = stage.kind === 'type' ? stage.keywords.type !== undefined : ['format', 'check'].includes(stage.kind)
   return isKnown ? [] : [[{ kind: 'open' }]]
 }
 

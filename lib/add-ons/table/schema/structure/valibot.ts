@@ -1,8 +1,8 @@
 /** Reads the structure of a schema of valibot. */
 import type { Part } from './parts.ts'
 import {
-  array, choice, DATE, format, LAZY_DEPTH_MAX, normalizer, NOTHING, object, OPEN, patternOf, scalar, sequence,
-  TO_DATE, transform, union, UNKNOWN, withDefault
+  array, choice, DATE, format, LAZY_DEPTH_MAX, maxLength, normalizer, NOTHING, object, OPEN, patternOf, scalar,
+  sequence, TO_DATE, transform, union, UNKNOWN, withDefault
 } from './parts.ts'
 
 /** The transformations that change only the type that TypeScript infers. */
@@ -68,6 +68,7 @@ function readAction (action: any, hasInputType: boolean): Part[] {
   if (type === 'iso_timestamp') return [format('date-time')]
   if (type === 'iso_date') return [format('date')]
   if (type === 'to_date') return [TO_DATE, DATE]
+  if (type === 'max_length') return [maxLength(action.requirement)]
   if (kind === 'validation') return patternOf(action.requirement)
   if (kind !== 'transformation' || TYPE_ONLY.has(type) || action.async === true) return []
   const convert = (value: unknown): unknown => action['~run']({ typed: true, value }, {}).value

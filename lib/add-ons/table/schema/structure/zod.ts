@@ -1,8 +1,8 @@
 /** Reads the structure of a schema of zod 4 or zod/mini, from the definitions that zod documents for libraries. */
 import type { Part } from './parts.ts'
 import {
-  array, choice, DATE, format, LAZY_DEPTH_MAX, normalizer, NOTHING, object, OPEN, patternOf, scalar, sequence,
-  TO_DATE, transform, union, UNKNOWN, withDefault
+  array, check, choice, DATE, format, LAZY_DEPTH_MAX, maxLength, normalizer, NOTHING, object, OPEN, patternOf, scalar,
+  sequence, TO_DATE, transform, union, UNKNOWN, withDefault
 } from './parts.ts'
 
 export function readZod (schema: any, lazyDepth = 0): Part {
@@ -49,6 +49,9 @@ function readCheck ({ _zod: internals }: any): Part[] {
   const { def } = internals
   if (def.format === 'datetime') return [format('date-time', def)]
   if (def.format === 'date') return [format('date')]
+  if (def.check === 'max_length') return [maxLength(def.maximum)]
+  // The pattern of this format takes quadratic time, and zod does not run it either.
+  if (def.format === 'ends_with') return [check(text => text.endsWith(def.suffix))]
   // The check of a URL also trims it, and may normalize it.
   if (def.check !== 'overwrite' && def.format !== 'url') return patternOf(def.pattern)
   return [normalizer(value => {

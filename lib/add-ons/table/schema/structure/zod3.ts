@@ -1,8 +1,8 @@
 /** Reads the structure of a schema of zod 3. */
 import type { Part } from './parts.ts'
 import {
-  array, choice, DATE, format, LAZY_DEPTH_MAX, normalizer, NOTHING, object, OPEN, scalar, sequence, TO_DATE, transform,
-  union, UNKNOWN, withDefault
+  array, choice, DATE, format, LAZY_DEPTH_MAX, maxLength, normalizer, NOTHING, object, OPEN, scalar, sequence, TO_DATE,
+  transform, union, UNKNOWN, withDefault
 } from './parts.ts'
 
 const TIME_WITHOUT_SECONDS = '2026-01-31T09:30Z'
@@ -50,6 +50,7 @@ function readCheck (schema: any, check: any): Part[] {
       return [union(precisions.map(precision => format('date-time', { ...check, precision })))]
     }
     case 'date': return [format('date')]
+    case 'max': return [maxLength(check.value)]
     // Each of these is named after the method of strings that it calls.
     case 'trim': case 'toLowerCase': case 'toUpperCase': return [normalizer(text => text[check.kind]())]
     default: return []
