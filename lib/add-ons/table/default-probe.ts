@@ -1,14 +1,14 @@
-/** Finds a field's default by running the schema on stored rows without it, which works with any Standard Schema. */
+/** Finds a field's default, from the field's own schema, or by running any Standard Schema on rows without it. */
 import { codes } from '../../base/errors.ts'
 import { quoted } from '../../base/quoted.ts'
 import { TableError } from './errors.ts'
 import type { FieldValues } from './field-values.ts'
-import { copyOf } from './json.ts'
+import { copyOf, valueAt } from './json.ts'
 import type { IndexShape, Row } from './keys.ts'
 import { fieldOf, isObject } from './keys.ts'
 import { foldCase, lacks } from './row-entries.ts'
 import { rowPages } from './row-pages.ts'
-import { schemasOfField } from './schema/structure/stages.ts'
+import { alternativesOf, schemasOfField } from './schema/structure/stages.ts'
 import { tryValidate } from './schema/validation.ts'
 import { withDefaults } from './schema/validator.ts'
 import type { TableStorage } from './storage.ts'
@@ -33,6 +33,8 @@ export async function assertMissingAgrees (
       if (sought !== term) throw mismatch(`queries seek that value as ${JSON.stringify(sought)}`)
       if (schema === undefined) continue
       const rows = await probeDefaults(storage, schema, index, field, signal)
+      // Code around the field may change its default.
+      if (rows.length === 0 && alternativesOf(schema, field).flat().some(({ kind }) => kind === 'open')) continue
       for (const shown of rows.length > 0 ? rows.map(row => fieldOf(row, field)) : await ownDefaults(schema, field)) {
         if (foldCase(index, field, values.inQuery(field, shown)) === foldCase(index, field, term)) continue
         throw mismatch(`the schema's default is ${JSON.stringify(shown)}`)
@@ -41,10 +43,15 @@ export async function assertMissingAgrees (
   }
 }
 
-/** What the field's own schemas make of an absent value. This needs no row, so it also judges an empty table. */
-async function ownDefaults (schema: Schema, field: string): Promise<unknown[]> {
-  const results = await Promise.all(schemasOfField(schema, field).map(async own => await tryValidate(own, undefined)))
-  return results.flatMap(result => result.issues === undefined && result.value !== undefined ? [result.value] : [])
+/** What the schemas of the field, and of the objects around it, make of an absent value. This needs no row. */
+export async function ownDefaults (schema: Schema, field: string): Promise<unknown[]> {
+  const path = field.split('.')
+  const defaults = await Promise.all(path.flatMap((_, i) =>
+    schemasOfField(schema, path.slice(0, i + 1).join('.')).map(async own => {
+      const result = await tryValidate(own, undefined)
+      return result.issues === undefined ? valueAt(result.value, path.slice(i + 1)) : undefined
+    })))
+  return defaults.filter(value => value !== undefined)
 }
 
 /**
@@ -52,6 +59,18 @@ async function ownDefaults (schema: Schema, field: string): Promise<unknown[]> {
  * gets no defaults, so the search continues until it has met a valid one.
  */
 export async function probeDefaults (
+  storage: TableStorage, schema: Schema, index: IndexShape, field: string, signal: AbortSignal | undefined
+): Promise<Row[]> {
+  try {
+    return await completeSample(storage, schema, index, field, signal)
+  } catch (error) {
+    // A refinement reads an index that this start has yet to build. The next start probes again.
+    if ((error as { code?: unknown }).code === codes.indexNotReady) return []
+    throw error
+  }
+}
+
+async function completeSample (
   storage: TableStorage, schema: Schema, index: IndexShape, field: string, signal: AbortSignal | undefined
 ): Promise<Row[]> {
   const path = field.split('.')

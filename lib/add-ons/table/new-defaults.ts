@@ -2,9 +2,8 @@
 import { parseProgress } from './build.ts'
 import type { IndexedField } from './default-marks.ts'
 import { countRequired, exposedFields, markAt, recordedCount } from './default-marks.ts'
-import { probeDefaults } from './default-probe.ts'
+import { ownDefaults, probeDefaults } from './default-probe.ts'
 import type { Index } from './keys.ts'
-import { fieldOf } from './keys.ts'
 import { lackingKeys, lackingRowError } from './missing-defaults.ts'
 import { rowPages } from './row-pages.ts'
 import { readStoredDescription } from './schema/describe.ts'
@@ -21,6 +20,11 @@ interface Mark extends IndexedField {
   readonly token: string | undefined
   /** Its value after the search; undefined if it is deleted. */
   readonly settled: string | undefined
+}
+
+/** How an index counts a row that lacks a field of `where`: as if that were null. */
+function markOfAbsent ({ index, field }: IndexedField): string {
+  return index.where?.[field] === null ? 'met' : 'unmet'
 }
 
 /** The search of one call of `ready()`, for a program with a schema. */
@@ -55,14 +59,22 @@ export class NewDefaults {
     const affected = new Set<Index>()
     for (const [i, each] of exposed.entries()) {
       const [token, settled] = [tokens[i], await this.#settledMarkOf(each)]
-      const isMarked = token !== undefined && token !== settled
-      const isSuspect = stricter.includes(each) || (isMarked && await this.#mayHaveDefault(each))
+      const isSuspect = stricter.includes(each) || (settled === undefined
+        ? token !== undefined && await this.#mayHaveDefault(each)
+        : settled !== (token ?? markOfAbsent(each)))
       const isSearched = isSuspect && await this.#hasScannedRows(each.index)
       if (isSearched) affected.add(each.index)
       if ((isSearched || token === undefined) && token !== settled) marks.push({ ...each, token, settled })
     }
     if (affected.size > 0) await this.#search(affected)
     await this.#settle(marks)
+  }
+
+  /** For a table that this start has defined, whose builds test each row. It spares the next start a search. */
+  async markNew (indexes: readonly Index[]): Promise<void> {
+    const marks = await Promise.all(exposedFields(indexes).map(async each =>
+      ({ ...each, token: undefined, settled: await this.#settledMarkOf(each) })))
+    await this.#settle(marks.filter(({ settled }) => settled !== undefined))
   }
 
   async #search (indexes: ReadonlySet<Index>): Promise<void> {
@@ -82,9 +94,9 @@ export class NewDefaults {
   async #settledMarkOf ({ index, field }: IndexedField): Promise<string | undefined> {
     const { where = {} } = index
     if (!Object.hasOwn(where, field)) return undefined
-    const completed = await probeDefaults(this.#storage, this.#schema, index, field, this.#signal)
-    if (completed.length === 0) return undefined
-    return completed.some(row => fieldOf(row, field) === where[field]) ? 'met' : 'unmet'
+    const defaults = await ownDefaults(this.#schema, field)
+    if (defaults.length === 0) return undefined
+    return defaults.includes(where[field]) ? 'met' : 'unmet'
   }
 
   /** Records newly required fields in the definitions, so that older programs mark even their own indexes. */

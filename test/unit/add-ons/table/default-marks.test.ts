@@ -67,6 +67,53 @@ onBoth('ready() searches the rows once when the default of a field of where chan
   }
 })
 
+onBoth('a changed default of a field of where is found without a mark, and in an object around the field', async (t, { owner, db }) => {
+  const homes = [
+    (live: boolean) => z.object({ live: z.boolean().default(live) }),
+    (live: boolean) => z.object({ live: z.boolean() }).default({ live }),
+    (live: boolean) => z.object({ live: z.boolean().default(live) }).prefault({})
+  ]
+  for (const [i, home] of homes.entries()) {
+    for (const hasMark of [true, false]) {
+      const name = `t${i}${hasMark}`
+      const indexes = { by: { fields: ['id'], where: { 'home.live': true } } }
+      const open = (live: boolean): Table => table(owner, name, { key: ['id'], schema: Issue.extend({ home: home(live) }), indexes } as any) as Table
+      await fill(table(owner, name, { key: ['id'] }) as Table, 3, () => i === 0 ? { home: {} } : {})
+      await open(false).ready()
+      t.deepEqual(await marksIn(db, name), ['lacks/1/home.live'], 'the first start leaves a mark')
+      // 3.0.0 has left none.
+      if (!hasMark) await db.sublevel(`${name}.table`).del('lacks/1/home.live')
+      t.equal(await errorCode(open(true).ready()), 'LEVEL_INVALID_ROW', name)
+    }
+  }
+})
+
+onBoth('a restart runs no refinement of a row for a field of where', async (t, { owner }) => {
+  for (const [i, archived] of [z.boolean(), z.boolean().default(false), z.boolean().optional()].entries()) {
+    let runs = 0
+    const schema = Issue.extend({ archived }).refine(() => ++runs)
+    const open = (): Table => table(owner, `t${i}`, { key: ['id'], schema, indexes: { by: { fields: ['id'], where: { archived: false } } } } as any) as Table
+    await open().ready()
+    await open().insert({ id: 1, archived: false })
+    runs = 0
+    await open().ready()
+    t.equal(runs, 0)
+  }
+})
+
+onBoth('a start builds the index that a new refinement reads, although it probes for defaults', async (t, { users, db }) => {
+  const Page = Issue.extend({ slug: z.string(), note: z.string().optional() })
+  const byNote = ['note']
+  await users({ schema: Page, indexes: { byNote } }).ready()
+  await users().put({ id: 1, slug: 'a' })
+  t.deepEqual(await marksIn(db), ['lacks/1/note'])
+  const isFree = async ({ id, slug }: any): Promise<boolean> => ids(await next.find('bySlug', { eq: [slug] })).every(other => other === id)
+  const byPriority = { fields: ['priority'], missing: { priority: 3 } }
+  const next: Table = users({ schema: Page.extend({ priority }).refine(isFree), indexes: { byNote, bySlug: ['slug'], byPriority } })
+  await next.ready()
+  t.deepEqual([await errorCode(next.insert({ id: 2, slug: 'a' })), ids(await next.find('byPriority', { eq: [3] }))], ['LEVEL_INVALID_ROW', [1]])
+})
+
 onBoth('a mark that is left during the search stays', async (t, { users }) => {
   const old = users()
   let during: (() => Promise<unknown>) | undefined

@@ -258,6 +258,19 @@ onBoth('a schema that decodes a time into an Instant works with updates and chec
   t.deepEqual([ids(await rows.find('by')), await rows.check()], [[0, 1, 2], { rows: 3, ...clean }])
 })
 
+onBoth('with arktype, an empty table judges missing, and a changed default of a field of where is found', async (t, { owner }) => {
+  const { type } = await importFromNpm<any>(ARKTYPE, [ARKTYPE], "export { type } from 'arktype'")
+  const open = (name: string, state: unknown, by: object): any =>
+    table(owner, name, { key: ['id'], schema: type({ id: 'number', more: { state: ['string.lower', '=', state] } }), indexes: { by } } as any)
+  for (const [i, state] of ['OPEN', () => 'OPEN'].entries()) {
+    const start = (value: string) => errorCode(open(`t${i}`, state, { fields: ['more.state'], missing: { 'more.state': value } }).ready())
+    t.deepEqual([await start('OPEN'), await start('open')], ['LEVEL_TABLE_MISMATCH', 'resolved'])
+  }
+  await table(owner, 'old', { key: ['id'] }).put({ id: 1, more: {} })
+  const start = (state: string) => errorCode(open('old', state, { fields: ['id'], where: { 'more.state': 'open' } }).ready())
+  t.deepEqual([await start('CLOSED'), await start('OPEN')], ['resolved', 'LEVEL_INVALID_ROW'])
+})
+
 onBoth('with arktype, the rules hold within unions, recursions, records and transformed rows', async (t, { owner }) => {
   const { type } = await importFromNpm<any>(ARKTYPE, [ARKTYPE], "export { type } from 'arktype'")
   const fields = { id: 'string.lower', at: 'string.date.iso', x: { 'y?': 'string.lower' }, n: 'number = 3' }

@@ -82,6 +82,14 @@ onBoth('missing takes only values that a query can name, for fields of the index
   for (const [by, outcome] of cases) t.equal(await start(by), outcome, JSON.stringify(by))
 })
 
+onBoth('an empty table accepts the default that a transform of the row gives', async (t, { users }) => {
+  const schema = Issue.extend({ state: z.string().default('OPEN') }).transform(row => ({ ...row, state: row.state.toLowerCase() }))
+  const open = (state: string): Table => users({ schema, indexes: { [state]: { fields: ['state'], missing: { state } } } })
+  t.equal(await errorCode(open('open').ready()), 'resolved')
+  await open('open').insert({ id: 1, title: '' })
+  t.equal(await errorCode(open('OPEN').ready()), 'LEVEL_TABLE_MISMATCH')
+})
+
 onBoth('the first start on an empty table judges missing as each later start does', async (t, { owner }) => {
   const [never, stored] = ['9999-12-31T00:00:00Z', '9999-12-31T00:00:00.000Z']
   const cases = [

@@ -15,7 +15,9 @@ function readBranch (branch: any, lazyDepth: number): Part {
   }
   const { structure } = branch.inner
   if (structure?.sequence !== undefined) return array([read(structure.sequence.element)])
-  if (structure !== undefined) return { kind: 'object', field: name => readField(structure, name) }
+  if (structure !== undefined) {
+    return { kind: 'object', field: name => readField(structure, name), schemas: defaultSchemasOf(structure) }
+  }
   const keywords = (jsonSchemaOf(branch) ?? {}) as Row
   if (branch.kind !== 'morph') return { kind: 'type', keywords, accepts: text => branch.allows(text) }
   if (hasStructure(branch)) return sequence(stepsOf(branch).map(step => isNode(step) ? read(step) : transform(step)))
@@ -27,6 +29,15 @@ function readField ({ props, index = [] }: any, name: string): Part {
   const named = props.find(({ key }: Row) => key === name)
   if (named !== undefined) return 'default' in named ? withDefault(readArktype(named.value)) : readArktype(named.value)
   return union(index.filter(({ signature }: any) => signature.allows(name)).map(({ value }: Row) => readArktype(value)))
+}
+
+/** arktype keeps a default in the object. Each of these schemas gives one, as the field's own schema converts it. */
+function defaultSchemasOf ({ props }: any): Row {
+  const defaulted = props.filter((prop: Row) => 'default' in prop)
+  return Object.fromEntries(defaulted.map(({ key, value, default: given }: any) => {
+    const validate = (): unknown => value['~standard'].validate(typeof given === 'function' ? given() : given)
+    return [key, { '~standard': { validate } }]
+  }))
 }
 
 /** The schemas and functions through which a morph passes its value. */
