@@ -52,7 +52,8 @@ console.log('ready')
 
 /** Each step runs beside a full read cache. Absent keys and empty spans fill it without changing the data. */
 async function fillCache (): Promise<void> {
-  const absent = table(replicator, 'absent', { key: ['id'] })
+  // This table sorts after the data. Before them, each query would pass the million keys that a step has deleted.
+  const absent = table(replicator, 'zz-absent', { key: ['id'] })
   for (let i = 0; ; i++) {
     const { bytes, bytesMax } = replicator.stats().cache!
     if (bytes > 0.99 * bytesMax) return
