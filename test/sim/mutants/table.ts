@@ -229,8 +229,8 @@ export const tableMutants: readonly Mutant[] = [
   {
     name: 'table: a changed default of a field of where causes no search',
     file: 'lib/add-ons/table/new-defaults.ts',
-    find: "? 'met' : 'unmet'",
-    replace: "? 'met' : 'met'",
+    find: 'defaults.includes(where[field])',
+    replace: 'true',
     test: 'test/unit/add-ons/table/default-marks.test.ts'
   },
   {

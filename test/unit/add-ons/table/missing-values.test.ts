@@ -55,6 +55,8 @@ onBoth('ready() rejects a default that differs from missing, behind any number o
   const { code, message } = await caught(open(withPriority(4)).ready())
   t.deepEqual([code, await users().indexes()], ['LEVEL_TABLE_MISMATCH', []], 'the wrong index is not stored')
   t.match(message, /missing 'priority' as 3, but the schema's default is 4/)
+  const ofRow = Issue.extend({ priority: z.number().optional() }).transform(row => ({ priority: 4, ...row }))
+  t.equal(await errorCode(open(ofRow).ready()), 'LEVEL_TABLE_MISMATCH', 'only a valid row shows the default of a transform')
   await open(withPriority(3)).ready()
   const transformed = Issue.extend({ priority: z.number().optional().transform(value => value ?? 5) })
   const others = [open(withPriority(5)), open(transformed), open(withPriority(5), { ...byPriority, missing: { priority: 5 } })]
