@@ -211,11 +211,11 @@ test('an export of an encrypted bucket is repeated after a kill', { timeout }, a
   await (await program.flush()).close()
   const names = fs.readdirSync(program.folder).sort()
   const methods = new Set<string | undefined>()
-  let readsLeft = Infinity
+  let lastFileReadsLeft = Infinity
   const endpoint = await listen(t, createServer(({ method, url = '' }, response) => {
     methods.add(method)
     if (url.includes('?')) response.end(`<ListBucketResult>${names.map(name => `<Key>${name}</Key>`).join('')}</ListBucketResult>`)
-    else if (readsLeft-- > 0) response.setHeader('content-type', 'binary/octet-stream').end(fs.readFileSync(join(program.folder, url.split('/').at(-1)!)))
+    else if (!url.endsWith(names.at(-1)!) || lastFileReadsLeft-- > 0) response.setHeader('content-type', 'binary/octet-stream').end(fs.readFileSync(join(program.folder, url.split('/').at(-1)!)))
   }))
   const target = join(program.root, 'plain')
   const start = (env: object) => {
@@ -228,15 +228,15 @@ test('an export of an encrypted bucket is repeated after a kill', { timeout }, a
   }
   t.match(await start({}).ended, /^2 .*encrypted/)
 
-  // The service falls silent before the last file of the second pass.
-  readsLeft = 2 * names.length - 1
+  // The service falls silent at the last file of the second pass. Its request need not be the last to arrive.
+  lastFileReadsLeft = 1
   const killed = start({ QUORUM_LEVEL_KEY: key })
   await eventually(() => fs.globSync(`${target}.incomplete-export-*/dbs/2/CURRENT`).length > 0)
   killed.child.kill('SIGKILL')
   await killed.ended
   t.notOk(fs.existsSync(target))
 
-  readsLeft = Infinity
+  lastFileReadsLeft = Infinity
   t.equal(await start({ QUORUM_LEVEL_KEY: key }).ended, '0 ')
   t.ok(isDeepStrictEqual(await treeOf(target), program.tree))
   t.deepEqual([fs.readdirSync(program.root).sort(), [...methods]], [['backup', 'plain'], ['GET']])
