@@ -1,6 +1,7 @@
 /** `run --forward` on three network hosts, whose own names resolve to loopback. */
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import test from 'tape'
 import type { Status } from '../../../lib/add-ons/monitor/index.ts'
 import { root } from '../../support/folders.ts'
@@ -53,8 +54,13 @@ test('callers of any host reach the program, never look local, and leave a host 
   // This drops the port's replies to db2, as a firewall would.
   const rule = 'to 192.0.2.12 ipproto tcp sport 8080 blackhole'
   db1.sh(`ip rule add ${rule}`)
-  const impatient = new End((await network.connect('db2', 80)).resume())
-  impatient.socket.end()
+  // Only failures that span 5 s count. Each of these callers gives up before its dial does.
+  for (let i = 0; i < 8; i++) {
+    const impatient = new End((await network.connect('db2', 80)).resume())
+    impatient.socket.end()
+    await impatient.outcome
+    await delay(1000)
+  }
   const blocked = await statusWhen(({ health }) => health === 'bad')
   t.match(blocked.summary.text, /^The program runs on db1\..* The latest callers of db2 could not connect/)
   db1.sh(`ip rule delete ${rule}`)
