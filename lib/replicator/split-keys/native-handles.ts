@@ -1,5 +1,3 @@
-import { isExternal } from 'node:util/types'
-
 /** The descriptions of the symbols under which classic-level keeps a native handle, and the buffer that it shares. */
 const HANDLE = 'context'
 const SHARED_BUFFER = 'state'
@@ -26,4 +24,10 @@ function dropHandle (fields: Record<symbol, unknown>): void {
   fields[handle] = null
   const buffer = symbols.find(symbol => symbol.description === SHARED_BUFFER)
   if (buffer !== undefined) fields[buffer] = null
+}
+
+/** A native handle has neither a prototype nor properties. Deno lacks `isExternal()` of `node:util`. */
+function isExternal (value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return false
+  return Object.getPrototypeOf(value) === null && Reflect.ownKeys(value).length === 0
 }
