@@ -96,7 +96,8 @@ export function connectTo (scheduler: Scheduler, server: NodeJS.ReadWriteStream)
     return new Duplex({
       read () {},
       writev (all, done) {
-        ioCounts.frames++
+        // `pipe()` gives the server's end each message alone, and chance decides which of two members has that end.
+        if (other === 1 || chunks.length === 0) ioCounts.frames++
         if (chunks.length === 0) scheduler.later(deliver)
         for (const { chunk } of all) chunks.push(Buffer.from(chunk))
         done()
